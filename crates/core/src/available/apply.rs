@@ -44,7 +44,7 @@ pub(crate) fn apply(key: &RecordKey, change: Change, current: Option<&Arc<Record
             changed
         }
         Change::Registers(registers) if !registers.registers.shares.is_empty() => {
-            incremented(key, registers, current, site)
+            incremented(key, *registers, current, site)
         }
         Change::Registers(registers) => {
             let incoming = Arc::new(Record::Lww(registers.registers));
@@ -173,8 +173,14 @@ fn on_base(current: Option<&Arc<Record>>, base: Option<&Arc<Record>>) -> Option<
     }
 }
 
+fn replaces(new: &Record, old: &Record) -> bool {
+    new.as_lww()
+        .zip(old.as_lww())
+        .is_some_and(|(new, old)| new.replaces(old))
+}
+
 fn merged(current: Option<&Arc<Record>>, incoming: &Arc<Record>, base: Option<&Arc<Record>>) -> Changed {
-    let Some(start) = on_base(current, base) else {
+    let Some(start) = on_base(current, base).filter(|start| !replaces(incoming, start)) else {
         return Changed::New {
             record: Arc::clone(incoming),
             stamped: Stamped::Nothing,

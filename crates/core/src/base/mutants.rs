@@ -95,6 +95,14 @@ torc_txn::planted_bugs! {
     DigestWithoutClears: Scenario("batches::the_reader_has_missed_a_clear"),
     /// A range read that the cache answers shows writes that are not durable.
     CachedPageUndurable: Scenario("batches::a_field_waits_for_its_sync"),
+    /// Replicas compare only how many fields a key has, and not which.
+    FieldsUncompared: Scenario("field_counts::each_replica_has_missed_another_member"),
+    /// A count of fields leaves out what is written while its page is read.
+    FieldCountMissesWrites: Scenario("field_counts::members_come_while_a_set_is_counted"),
+    /// A count of fields is kept although a DEL hides them.
+    FieldCountOutlivesDel: Scenario("field_counts::a_counted_set_is_deleted_and_begun_again"),
+    /// A count of fields shows writes that are not durable.
+    FieldCountUndurable: Scenario("field_counts::a_counted_member_waits_for_its_sync"),
     /// A relay puts its own session tokens into a write, in place of the coordinator's.
     RelayRenewsTokens: Scenario("relays::a_write_reaches_its_relay_minutes_late"),
     /// Replicas that never acknowledge a relayed write are not noted as having missed it.

@@ -255,7 +255,8 @@ impl Routing {
     /// The nodes that keep hints for a partition's unreachable replicas, best first.
     #[must_use]
     pub fn fallbacks(&self, place: Place) -> SmallVec<[NodeId; 4]> {
-        self.ring.preference_list(place).fallbacks
+        let part = self.part(place);
+        part.map_or_else(SmallVec::new, |part| SmallVec::from_slice(&part.fallbacks))
     }
 
     /// True if this node is one of the partition's fallbacks.

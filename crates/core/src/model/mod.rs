@@ -3,6 +3,7 @@
 pub mod bucket;
 pub mod causality;
 pub mod command;
+pub(crate) mod digest;
 pub mod hashes;
 pub mod key;
 pub mod keyspace;

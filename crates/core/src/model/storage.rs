@@ -40,6 +40,15 @@ pub struct Range {
     pub end: Option<Bytes>,
 }
 
+impl Range {
+    /// The name at which the range begins, if it ends within the same partition key.
+    #[must_use]
+    pub(crate) fn first_name_if_within_key(&self) -> Option<RecordKey> {
+        let first = RecordKey::from_bytes(&self.start).filter(|first| first.bucket() == self.bucket)?;
+        self.end.as_ref()?.starts_with(first.group()).then_some(first)
+    }
+}
+
 /// A store effect. Each is answered once, by `Input::Stored` with its token.
 #[derive(Clone, PartialEq, Debug)]
 pub enum StoreOp {
@@ -459,8 +468,32 @@ pub trait CachedRecords {
         None
     }
 
+    /// Like [`Self::kept`], if the record is absent or kept in its stored form, as only short ones are.
+    fn lend_stored(&mut self, key: &RecordKey, class: StorageClass) -> Option<Option<&[u8]>> {
+        match self.kept(key, class)? {
+            None => Some(None),
+            Some(Kept::Encoded(stored)) => Some(Some(stored)),
+            Some(Kept::Decoded(_)) => None,
+        }
+    }
+
+    /// Like [`Self::page_at_hand`], if all records of the page are kept in their stored forms. It lends each to
+    /// `visit`, and returns where the next page begins. It may give up after some records.
+    fn lend_page(
+        &mut self,
+        _range: &Range,
+        _class: StorageClass,
+        _size: PageSize,
+        _visit: &mut dyn FnMut(&RecordKey, &[u8]),
+    ) -> Option<Option<Bytes>> {
+        None
+    }
+
     /// These records will be asked for next. Only speed may depend on it.
     fn look_ahead(&self, _keys: &[RecordKey]) {}
+
+    /// As [`Self::look_ahead`], for the first pages of the keys with these heads.
+    fn look_ahead_to_pages(&self, _heads: &[RecordKey]) {}
 
     /// Like [`Self::at_hand`], for a record on disk that the caller caches itself.
     fn take(&mut self, key: &RecordKey) -> Option<Option<Arc<Record>>> {

@@ -29,12 +29,15 @@ pub enum Detail {
     /// The records of the first and the last key, which may go on in other pages. The keys between those are counted if
     /// they are visible at this moment.
     Count(Wall),
+    /// The range is one Redis key. Its head comes whole, and the fields that show are counted. The replica answers this
+    /// itself, from the counts that it keeps, or gives no summary.
+    Fields,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Summary {
     pub digest: u128,
-    /// The visible keys that were counted, and whose records are left out.
+    /// The visible keys or fields that were counted, and whose records are left out.
     pub counted: u32,
 }
 
@@ -131,7 +134,7 @@ impl<'a> Summarizer<'a> {
             },
         );
         match self.ask.detail {
-            Detail::Nothing => {}
+            Detail::Nothing | Detail::Fields => {}
             Detail::Keys => self.page.records.push((key, Arc::new(record))),
             Detail::Count(wall) => {
                 if self

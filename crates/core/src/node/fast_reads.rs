@@ -198,7 +198,7 @@ fn alone<'a>(
 
 /// False if no partition of the bucket has a single replica.
 #[inline]
-fn may_be_alone(bucket: BucketId, site: &Site) -> bool {
+pub(super) fn may_be_alone(bucket: BucketId, site: &Site) -> bool {
     site.routing.members().len() <= 1 || site.routing.ring().has_lone_replica(bucket)
 }
 

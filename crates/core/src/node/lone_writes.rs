@@ -1,6 +1,6 @@
-//! Plain writes to last-writer-wins buckets whose only replica is this node. Those of a burst wait for its end, or until
-//! a batch is full, and then share one commit and one operation. A write whose records are not *cached* (in memory), or
-//! that meets any other obstacle, takes the ordinary path, which gives the same answer.
+//! Plain writes to last-writer-wins buckets whose only replica is this node. Those of a burst wait for its end, or
+//! until a batch is full, and then share one commit and one operation. A write whose records are not *cached* (in
+//! memory), or that meets any other obstacle, takes the ordinary path, which gives the same answer.
 
 use std::sync::Arc;
 
@@ -23,16 +23,16 @@ use crate::base::time::Time;
 use crate::cluster::PartId;
 use crate::model::bucket::Bucket;
 use crate::model::causality::ClientContext;
-use crate::model::command::{Command, Put, UpdateKey};
+use crate::model::command::{Command, Put, Target, UpdateKey};
 use crate::model::key::RecordKey;
 use crate::model::keyspace::{self, Gathered, Update};
 use crate::model::outcome::{Outcome, Written};
 use crate::model::read::ReadWant;
 use crate::model::storage::{CachedRecords, Space};
 use crate::node::Node;
-use crate::node::fast_reads::is_alone;
+use crate::node::fast_reads::{checked_key, is_alone, may_be_alone};
 use crate::node::turn::{PREFETCHED_COMMANDS, WaitingCommand};
-use crate::site::change::{Change, Changed, Registers, Stamped};
+use crate::site::change::{Change, Changed, Stamped};
 
 /// The end of a burst begins no further write after so many records, about 2 ms of work, so that reads and heartbeats
 /// get a turn.
@@ -99,15 +99,19 @@ struct OpenWrites {
 }
 
 impl Node {
-    /// True if a write can probably join a batch.
+    /// The name of the record that a write reads first, if it can probably join a batch.
     #[inline]
-    pub(super) fn is_lone_write(&self, command: &Command, key: &RecordKey) -> bool {
+    pub(super) fn lone_write_key(&self, command: &Command, target: &Target) -> Option<RecordKey> {
         let is_simple = match command {
             Command::Put(put) => is_plain(put),
             Command::Update(update) => alone::takes(&update.update),
             _ => false,
         };
-        is_simple && self.lone_bucket(command, key).is_some()
+        if !is_simple || !may_be_alone(target.bucket, &self.site) {
+            return None;
+        }
+        let (_, key) = checked_key(target.bucket, &target.key, &target.sort, &self.site)?;
+        self.lone_bucket(command, &key).is_some().then_some(key)
     }
 
     /// The write's bucket, if that is last-writer-wins and this node alone is the write's quorum.
@@ -302,12 +306,12 @@ impl Node {
             let key = head.with_sort_key(&sort);
             // An update that names a field twice writes it twice.
             let latest = &mut found[keys.binary_search(&key).ok()?];
-            let change = Change::Registers(Registers { base: None, registers });
+            let change = Change::registers(None, registers);
             let Changed::New { record: new, .. } = apply::apply(&key, change, latest.as_ref(), site) else {
                 return None;
             };
             let old = latest.replace(Arc::clone(&new));
-            rewrites.push(Rewrite::new(key, old.as_deref(), new, site));
+            rewrites.push(Rewrite::new(key, old, new, site));
         }
         if rewrites.is_empty() {
             return None;

@@ -3,6 +3,7 @@
 //! *fallback* is a node that takes writes for a replica that is down, and keeps them as hints.
 
 use super::Node;
+use super::prefetch::prefetch_for;
 use super::step_aside::number_of;
 use crate::available::coordinator::validate::CheckedTarget;
 use crate::available::coordinator::{forward, put};
@@ -13,8 +14,6 @@ use crate::base::id::{CLUSTER_GROUP, Epoch, NodeId, OpId};
 use crate::base::limits::TIMEOUT_MS_MAX;
 use crate::base::mutants::{Mutant, active};
 use crate::model::command::Command;
-use crate::model::key::RecordKey;
-use crate::model::read::ReadWant;
 use crate::model::storage::CachedRecords;
 use crate::protocol::client_registry::RegistryMessage;
 use crate::protocol::consistent::ConsistentMessage;
@@ -83,9 +82,13 @@ impl Node {
 
     /// Handles the items of a bundle as if each had come alone, after the store has fetched their records together.
     pub(super) fn on_bundle(&mut self, from: NodeId, items: Vec<Message>, cache: &mut dyn CachedRecords) {
-        cache.look_ahead(&Vec::from_iter(items.iter().filter_map(first_record).cloned()));
+        prefetch_for(&items, cache);
+        let has_forwards = items.iter().any(|item| matches!(item, Message::Forward(_)));
         for item in items {
             self.dispatch(from, item, cache);
+        }
+        if has_forwards {
+            self.prefetch_for_operations(cache);
         }
     }
 
@@ -275,18 +278,5 @@ fn asker_of(from: NodeId, read: &message::Read) -> Asker {
         op: read.op,
         attempt: read.attempt,
         epoch: read.epoch,
-    }
-}
-
-/// The first record that the replica needs for a request.
-fn first_record(message: &Message) -> Option<&RecordKey> {
-    match message {
-        Message::Read(read) | Message::ConditionalRead(read, _) if let ReadWant::Records { keys, .. } = &read.want => {
-            keys.first()
-        }
-        Message::Write(write) | Message::RelayWrite(write) | Message::RelayedWrite(_, write) => {
-            write.records.first().map(|(key, _)| key)
-        }
-        _ => None,
     }
 }

@@ -17,6 +17,7 @@ mod lone_writes;
 mod messages;
 mod moves;
 mod pacing;
+mod prefetch;
 mod readiness;
 mod reads;
 mod recovery;
@@ -50,7 +51,6 @@ use crate::gossip::Gossip;
 use crate::gossip::member::Usage;
 use crate::metadata::group::Group;
 use crate::model::command::Command;
-use crate::model::key::RecordKey;
 use crate::model::outcome::Outcome;
 use crate::model::storage::{BootState, CachedRecords, ReplicaState, StoreReply, Uncached};
 use crate::node::admission::WaitingRequest;
@@ -90,8 +90,8 @@ pub struct Node {
     operations: Operations,
     admission: Admission<WaitingRequest>,
     bulk: Bulk,
-    /// The commands that wait for the end of the burst, each with its first record.
-    turn: VecDeque<(RecordKey, WaitingCommand)>,
+    /// The commands that wait for the end of the burst.
+    turn: VecDeque<WaitingCommand>,
     lone_writes: LoneWrites,
     /// The backlog charges of commands forwarded by other nodes.
     forwarded: FastMap<(NodeId, OpId), Charge>,
@@ -214,7 +214,8 @@ impl Node {
     /// Takes one input; effects go to `out`, which the driver drains before the next step.
     pub fn step(&mut self, now: Now, input: Input, out: &mut Outbox) {
         self.enter(now, out);
-        // Commands that have waited for a step with the store's cache go on waiting, unless the driver lends it to none.
+        // Commands that have waited for a step with the store's cache go on waiting, unless the driver lends it to
+        // none.
         let runs_turn = self.waiting_commands() == 0 || matches!(input, Input::Tick);
         match input {
             Input::Request(request) => {
@@ -305,6 +306,7 @@ impl Node {
             .min(self.admission.due())
             .min(self.bulk.due())
             .min(self.local_replica.due())
+            .min(self.local_replica.field_scans_due())
             .min(self.housekeeping_at)
             .min(self.gossip.next_deadline())
             .min(self.scrub.due())
@@ -381,16 +383,17 @@ impl Node {
     fn on_time(&mut self) {
         let now = self.site.now;
         while let Some(due) = self.site.deadlines.pop_due(now.time) {
-            for id in due {
+            for id in due.into_iter().filter(|id| self.operations.has(*id)) {
                 self.site.notify(id, Event::Deadline);
             }
         }
         self.turn_away_late();
         self.local_replica.turn_away_late(&mut self.site);
+        self.local_replica.advance_field_scans(&mut self.site);
         self.refuse_postponed();
         self.advance_pacing();
         while let Some(due) = self.site.looks.pop_due(now.time) {
-            for id in due {
+            for id in due.into_iter().filter(|id| self.operations.has(*id)) {
                 self.site.notify(id, Event::Check);
             }
         }

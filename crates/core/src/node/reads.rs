@@ -1,7 +1,8 @@
 //! Reads of what this node holds of a key, as a replica or in hints, for its own operations and for peers.
 
-use crate::available::replica::Asker;
+use crate::available::replica::{Asker, is_known};
 use crate::base::id::NodeId;
+use crate::model::digest::Digest;
 use crate::model::read::ReadWant;
 use crate::model::storage::CachedRecords;
 use crate::node::Node;
@@ -17,6 +18,15 @@ impl Node {
         want: &ReadWant,
         cache: &mut dyn CachedRecords,
     ) {
+        if self.may_read_cache(asker, want) {
+            let replica = &self.local_replica;
+            if known.is_some() && is_known(replica.cached_digest(want, &self.site, cache), known) {
+                return asker.answer_not_modified(&mut self.site);
+            }
+            if let Some(answer) = replica.cached_answer(want, None, &self.site, cache) {
+                return asker.answer(answer, None, &mut self.site);
+            }
+        }
         if let Some(answer) = self.read(asker, known, want, cache) {
             asker.answer(answer, known, &mut self.site);
         }
@@ -32,8 +42,19 @@ impl Node {
         cache: &mut dyn CachedRecords,
     ) {
         let asker = Asker::new(self.site.id, attempt);
-        let answer = self.read(asker, None, &want, cache);
-        let digest = answer.as_ref().and_then(ReadAnswer::digest);
+        let mut digest = Digest::default();
+        let cached = if self.may_read_cache(asker, &want) {
+            (self.local_replica).cached_answer(&want, Some(&mut digest), &self.site, cache)
+        } else {
+            None
+        };
+        let (digest, answer) = match cached {
+            Some(answer) => (answer.is_plain().then_some(digest.0), Some(answer)),
+            None => {
+                let answer = self.read(asker, None, &want, cache);
+                (answer.as_ref().and_then(ReadAnswer::digest), answer)
+            }
+        };
         self.site.ask_peers_to_read(peers, attempt, want, digest);
         if let Some(answer) = answer {
             asker.answer(answer, None, &mut self.site);
@@ -43,6 +64,10 @@ impl Node {
     pub(super) fn on_read_reply(&mut self, from: NodeId, ReadReply { op, attempt, answer }: ReadReply) {
         self.site.circuits.on_answer(from, op, attempt, self.site.now.time);
         self.site.notify(op, Event::Read(from, attempt, answer));
+    }
+
+    fn may_read_cache(&self, asker: Asker, want: &ReadWant) -> bool {
+        asker.attempt != HINTS_ATTEMPT && self.site.routing.is_question_in_time(asker.epoch, want)
     }
 
     /// Returns an answer that needs no waiting. Otherwise the asker is refused, or answered later.

@@ -15,8 +15,8 @@ use crate::protocol::message::Envelope;
 use crate::site::local::Origin;
 
 impl Node {
-    /// A step with `Input::Request`, except that a command on one key may wait for the end of the burst. Timers are left
-    /// to ticks.
+    /// A step with `Input::Request`, except that a command on one key may wait for the end of the burst. Timers are
+    /// left to ticks.
     pub fn request(&mut self, now: Now, request: Request, storage: &mut impl CachedRecords, out: &mut Outbox) {
         self.enter(now, out);
         if let Some(Request { id, command }) = self.admit(request) {

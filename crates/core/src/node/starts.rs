@@ -3,6 +3,7 @@
 use crate::available::coordinator::fold::Folding;
 use crate::available::coordinator::forward::Forwarding;
 use crate::available::coordinator::lifecycle::Meta;
+use crate::available::coordinator::validate::CheckedTarget;
 use crate::available::coordinator::{Operation, put_checks, validate};
 use crate::available::eligibility::{can_stamp, is_able_to_stamp, rank};
 use crate::base::id::OpId;
@@ -45,12 +46,13 @@ impl Node {
         };
         let meta = Meta { id, origin, deadline };
         let forward_to = match runs_at {
-            RunsAt::Anywhere => self.replicas_to_forward_to(&command),
+            RunsAt::Anywhere => self.plan_to_forward(&command),
             RunsAt::Here | RunsAt::Fallback => None,
         };
         let operation = match forward_to {
-            Some(replicas) => Forwarding::start(meta, command, &replicas, &mut self.site)
-                .map(|begun| Operation::Forward(Box::new(begun))),
+            Some(plan) => {
+                Forwarding::start(meta, command, &plan, &mut self.site).map(|begun| Operation::Forward(Box::new(begun)))
+            }
             None => Operation::start(meta, command, runs_at, &mut self.site),
         };
         self.keep_operation(id, operation, deadline);
@@ -94,17 +96,16 @@ impl Node {
         }
     }
 
-    /// The replicas to try for a write, if this node is not the one to run it. An invalid command runs here, so that
+    /// The checked target of a write, if this node is not the one to run it. An invalid command runs here, so that
     /// its client gets the error.
-    fn replicas_to_forward_to(&self, command: &Command) -> Option<Vec<Replica>> {
+    fn plan_to_forward(&self, command: &Command) -> Option<CheckedTarget> {
         let site = &self.site;
         if let Command::Put(put) = command {
             let replicas = put_checks::replicas_of(put, site)?;
             if replicas.iter().any(|replica| replica.node == site.id) && can_stamp(command, replicas, site) {
                 return None;
             }
-            let plan = put_checks::plan_of(put, site).ok()?;
-            return Some(plan.replicas.to_vec());
+            return put_checks::plan_of(put, site).ok();
         }
         let (target, _) = command.write()?;
         let plan = validate::plan(target, site).ok()?;
@@ -117,6 +118,6 @@ impl Node {
             }
         };
         let first = (plan.replicas.iter().filter(can_run)).min_by_key(|replica| rank(command, replica, site));
-        (first.map(|first| first.node) != Some(site.id)).then(|| plan.replicas.to_vec())
+        (first.map(|first| first.node) != Some(site.id)).then_some(plan)
     }
 }

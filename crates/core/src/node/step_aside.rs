@@ -1,12 +1,11 @@
-//! A [late](crate::site::lateness) node steps aside as the primary replica, so that its updates run at the next replica.
-//! Two replicas that run updates of one key at once would lose an `APPEND`, so each change of role waits for a drain.
+//! A [late](crate::site::lateness) node steps aside as the primary replica, and refuses the updates that peers still
+//! send it. Two replicas that run updates of one key at once would lose an `APPEND`, so each change of role waits for a
+//! drain.
 //!
 //! ```text
 //! serving ──late──▶ draining ──own updates have ended──▶ aside ──prompt again──▶ returning
 //!    ▲──────────────────────────── every peer has handed back ───────────────────────┘
 //! ```
-//!
-//! A peer that has not heard of it yet sends its update to the late node, which refuses it.
 
 use std::collections::BTreeMap;
 
@@ -28,7 +27,8 @@ const REPEAT_MS: u64 = 200;
 const CHECK_MS: u64 = 10;
 /// The longest that updates are held for a change of role, in milliseconds.
 const HOLD_MS_MAX: u64 = 1_000;
-/// A node stands aside for at least this long, in milliseconds, so that an unsteady link does not hold updates up often.
+/// A node stands aside for at least this long, in milliseconds, so that an unsteady link does not hold updates up
+/// often.
 const ASIDE_MS_MIN: u64 = 10_000;
 /// So many peers are pinged.
 const PINGED_MAX: usize = 3;

@@ -2,11 +2,10 @@
 //! together, from memory or from the disk.
 
 use crate::base::time::Time;
-use crate::model::command::{Command, Get, Put, UpdateKey, ViewKey};
-use crate::model::key::RecordKey;
+use crate::model::bucket::Mode;
+use crate::model::command::{Command, Get, Put, Target, UpdateKey, ViewKey};
 use crate::model::storage::CachedRecords;
 use crate::node::Node;
-use crate::node::fast_reads::checked_key;
 use crate::site::local::{Origin, RunsAt};
 
 /// The records of so many commands are prefetched at a time.
@@ -30,28 +29,20 @@ impl Node {
             command,
             deadline,
         };
-        let Some(key) = self.first_record(&waiting.command) else {
+        let Some(target) = target_of(&waiting.command).filter(|target| self.is_in_available_bucket(target)) else {
             self.begin_waiting(waiting);
             return false;
         };
-        if self.is_lone_write(&waiting.command, &key) {
-            self.lone_writes.push(key, waiting);
-        } else {
-            self.turn.push_back((key, waiting));
+        match self.lone_write_key(&waiting.command, target) {
+            Some(key) => self.lone_writes.push(key, waiting),
+            None => self.turn.push_back(waiting),
         }
         true
     }
 
-    /// The record that a command on one key of an available bucket reads first.
-    fn first_record(&self, command: &Command) -> Option<RecordKey> {
-        let (Command::Get(Get { target, .. })
-        | Command::Put(Put { target, .. })
-        | Command::Update(UpdateKey { target, .. })
-        | Command::View(ViewKey { target, .. })) = command
-        else {
-            return None;
-        };
-        checked_key(target.bucket, &target.key, &target.sort, &self.site).map(|(_, key)| key)
+    fn is_in_available_bucket(&self, target: &Target) -> bool {
+        let bucket = self.site.catalog.bucket(target.bucket);
+        bucket.is_some_and(|bucket| bucket.mode == Mode::Available)
     }
 
     pub(super) fn waiting_commands(&self) -> usize {
@@ -69,21 +60,29 @@ impl Node {
         while left > 0 {
             let count = left.min(PREFETCHED_COMMANDS);
             left -= count;
-            if count > 1 {
-                let keys = self.turn.range(..count).map(|(key, _)| key);
-                let own = keys.filter(|key| self.site.routing.is_own(key));
-                cache.look_ahead(&Vec::from_iter(own.cloned()));
-            }
             for _ in 0..count {
-                let (_, waiting) = self.turn.pop_front().expect("they were counted");
+                let waiting = self.turn.pop_front().expect("they were counted");
                 self.begin_waiting(waiting);
             }
+            self.prefetch_for_operations(cache);
             self.settle(cache);
         }
         self.run_lone_writes(cache);
     }
 
+    #[inline]
     pub(super) fn begin_waiting(&mut self, waiting: WaitingCommand) {
         self.begin(waiting.origin, waiting.command, waiting.deadline, RunsAt::Anywhere);
+    }
+}
+
+/// The key of a command on one key.
+fn target_of(command: &Command) -> Option<&Target> {
+    match command {
+        Command::Get(Get { target, .. })
+        | Command::Put(Put { target, .. })
+        | Command::Update(UpdateKey { target, .. })
+        | Command::View(ViewKey { target, .. }) => Some(target),
+        _ => None,
     }
 }

@@ -6,6 +6,7 @@ use crate::model::command::{Command, PutAction};
 use crate::model::keyspace::UpdateReply;
 use crate::model::outcome::Outcome;
 use crate::model::read::ReadWant;
+use crate::model::summary::Detail;
 use crate::protocol::message::{Envelope, Message, Read, Records};
 
 /// The most items in a bundle.
@@ -20,8 +21,17 @@ impl Message {
     #[must_use]
     pub(crate) fn bundled_bytes(&self) -> Option<usize> {
         let bytes = match self {
+            Self::Read(read)
+                if let ReadWant::Range {
+                    range,
+                    summary: Some(Detail::Fields),
+                    ..
+                } = &read.want =>
+            {
+                2 * range.start.len()
+            }
             Self::Read(read) | Self::ConditionalRead(read, _) => read_bytes(read)?,
-            Self::ReadReply(reply) if reply.answer.summary.is_none() && reply.answer.damaged.is_empty() => {
+            Self::ReadReply(reply) if reply.answer.damaged.is_empty() => {
                 records_bytes(&reply.answer.records) + size_of_val(&reply.answer.cleared[..])
             }
             // Repairs and delivered hints have the attempt 0, and must not get the priority of clients' writes.

@@ -10,20 +10,18 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use smallvec::SmallVec;
-use twox_hash::XxHash3_128;
 
-use crate::base::cursor::{push_bytes, push_varint};
 use crate::base::id::{BucketId, Epoch, GroupId, NodeId, OpId, PartitionId, Place};
-use crate::base::mutants::{Mutant, active};
 use crate::base::time::{Hlc, Wall};
 use crate::cluster::ring::RingEpoch;
 use crate::gossip::message::GossipMessage;
-use crate::model::causality::{Record, Timestamp, codec};
+use crate::model::causality::{Record, Timestamp};
 use crate::model::command::Command;
+use crate::model::digest::Digest;
 use crate::model::key::RecordKey;
 use crate::model::outcome::Outcome;
 use crate::model::read::{AnswerLimit, ReadWant};
-use crate::model::storage::{Generation, Range, Space};
+use crate::model::storage::{Generation, Kept, Range, Space};
 use crate::model::summary::Summary;
 use crate::protocol::read_batch::{ReadBatch, ReadBatchReply};
 
@@ -347,31 +345,22 @@ impl ReadAnswer {
         self.damaged.is_empty() && !self.rebuilding && self.withheld_bytes == 0 && self.summary.is_none()
     }
 
-    /// A digest of all that a [plain](Self::is_plain) answer says; `None` for any other. Timestamps alone would miss
-    /// expiries, the shares of counters and clears.
+    /// A digest of all that a [plain](Self::is_plain) answer says; `None` for any other.
     #[must_use]
     pub(crate) fn digest(&self) -> Option<u128> {
         if !self.is_plain() {
             return None;
         }
-        let mut bytes = Vec::with_capacity(256 * (1 + self.records.len()));
-        push_varint(&mut bytes, self.highest.0);
-        push_bytes(&mut bytes, self.complete_up_to.as_deref().unwrap_or_default());
-        let cleared = if active(Mutant::DigestWithoutClears) {
-            &[]
-        } else {
-            &self.cleared[..]
-        };
-        push_varint(&mut bytes, cleared.len() as u64);
-        for (partition, _, at) in cleared {
-            push_varint(&mut bytes, partition.0.into());
-            push_varint(&mut bytes, at.0);
+        let mut digest = Digest::default();
+        digest.add_highest(self.highest);
+        digest.add_end(self.complete_up_to.as_deref());
+        for &(partition, _, at) in &self.cleared {
+            digest.add_clear(partition, at);
         }
         for (key, record) in &self.records {
-            push_bytes(&mut bytes, key.as_bytes());
-            codec::encode_with_length(record, &mut bytes);
+            digest.add_record(key, Kept::Decoded(record));
         }
-        Some(XxHash3_128::oneshot(&bytes))
+        Some(digest.0)
     }
 
     fn end_before(&mut self, at: usize) {

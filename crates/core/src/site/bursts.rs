@@ -43,6 +43,13 @@ impl Site {
         });
     }
 
+    /// Decides which of several equally good peers a read asks. All reads of a burst get the same number, so that they
+    /// share a bundle, and those of the next burst get the next.
+    pub(crate) fn read_rotation(&mut self) -> usize {
+        self.is_rotation_used = true;
+        self.rotation
+    }
+
     /// True if messages or writes wait for [`Self::flush`].
     #[must_use]
     pub(crate) fn has_unflushed(&self) -> bool {
@@ -51,6 +58,7 @@ impl Site {
 
     /// Hands the open commit and the open bundles to the driver.
     pub(crate) fn flush(&mut self) {
+        self.rotation += usize::from(std::mem::take(&mut self.is_rotation_used));
         self.close_commit();
         let mut bundles = std::mem::take(&mut self.bundles);
         for bundle in bundles.drain(..) {

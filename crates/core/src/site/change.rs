@@ -21,7 +21,7 @@ pub enum Change {
     /// Stamp a new version.
     Put(Box<PutToStamp>),
     /// Merge last-writer-wins registers (value, expiry) that a Redis update has already given timestamps.
-    Registers(Registers),
+    Registers(Box<Registers>),
     /// Remove the record if it still hashes to this.
     Gc(u128),
     /// As `Gc`, for a dead record that all replicas hold. An expired counter becomes a tombstone instead.
@@ -32,6 +32,12 @@ pub enum Change {
 }
 
 impl Change {
+    #[must_use]
+    #[inline]
+    pub(crate) fn registers(base: Option<Arc<Record>>, registers: LwwRecord) -> Self {
+        Self::Registers(Box::new(Registers { base, registers }))
+    }
+
     /// About how many bytes the change carries.
     #[must_use]
     pub fn weight(&self) -> usize {

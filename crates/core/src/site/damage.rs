@@ -84,6 +84,7 @@ pub struct Damage {
 impl Site {
     /// Reports a damaged local record, once, and schedules its repair.
     pub(crate) fn record_damage(&mut self, key: &RecordKey) {
+        self.field_counts.forget(key);
         if self.damage.record(key) {
             self.stats.damaged_records += 1;
             self.notice(Notice::DamagedRecord { key: key.clone() });

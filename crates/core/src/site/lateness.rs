@@ -1,5 +1,5 @@
-//! Whether this node is *late*: its least round trip to the other nodes of its data centre stays far above theirs to one
-//! another. It measures that with pings, and only while it has reason to.
+//! Whether this node is *late*: its least round trip to the other nodes of its data centre stays far above theirs to
+//! one another. It measures that with pings, and only while it has reason to.
 
 use std::collections::BTreeMap;
 

@@ -19,6 +19,7 @@ pub(crate) mod damage;
 pub(crate) mod deaths;
 pub(crate) mod event;
 pub mod failed_folds;
+pub(crate) mod field_counts;
 pub(crate) mod forwards;
 pub(crate) mod handovers;
 pub(crate) mod key_locks;
@@ -72,6 +73,7 @@ use crate::site::damage::Damage;
 use crate::site::deaths::Deaths;
 use crate::site::event::Event;
 use crate::site::failed_folds::FailedFolds;
+use crate::site::field_counts::FieldCounts;
 use crate::site::handovers::Handovers;
 use crate::site::key_locks::{KeyLocks, WaitingUpdate};
 use crate::site::lateness::Lateness;
@@ -161,6 +163,7 @@ pub struct Site {
     pub(crate) lateness: Lateness,
     pub(crate) step_aside: StepAside,
     pub(crate) bookmarks: Bookmarks,
+    pub(crate) field_counts: FieldCounts,
     pub damage: Damage,
     /// Damage that scrubs have found in this step, other than that of single records.
     pub corrupt: Vec<Corruption>,
@@ -168,6 +171,9 @@ pub struct Site {
     pub local: VecDeque<Local>,
     /// The messages that wait for the end of the burst.
     bundles: Vec<OpenBundle>,
+    /// What [`Self::read_rotation`] returns, and whether this burst has called it.
+    rotation: usize,
+    is_rotation_used: bool,
     /// The writes that wait for the end of the burst.
     open_commit: Option<OpenCommit>,
     /// So many writes, or commands, don't wait for the end of the burst.
@@ -255,10 +261,13 @@ impl Site {
             lateness: Lateness::default(),
             step_aside: StepAside::default(),
             bookmarks: Bookmarks::default(),
+            field_counts: FieldCounts::default(),
             damage: Damage::default(),
             corrupt: Vec::new(),
             local: VecDeque::new(),
             bundles: Vec::new(),
+            rotation: 0,
+            is_rotation_used: false,
             open_commit: None,
             commit_writes_max: COMMIT_WRITES_MAX,
             wide_reads: WideReads::default(),
@@ -393,6 +402,7 @@ impl Site {
         let was_rebuilding = self.replica_states.is_rebuilding(bucket);
         self.replica_states.set(place, replica_state);
         self.recent_writes.start_over(place);
+        self.field_counts.forget_place(place, self.routing.partitions());
         match (was_rebuilding, self.replica_states.is_rebuilding(bucket)) {
             (false, true) => self.notice(Notice::Rebuilding { bucket }),
             (true, false) => self.notice(Notice::Rebuilt { bucket }),

@@ -6,7 +6,8 @@ use std::collections::BTreeMap;
 use crate::base::id::{NodeId, OpId};
 use crate::base::time::Time;
 
-/// A peer that has not repeated for so long that it stands aside is sent updates again. It refuses them if it still does.
+/// A peer that has not repeated for so long that it stands aside is sent updates again. It refuses them if it still
+/// does.
 const REPEATED_WITHIN_MS: u64 = 3_000;
 
 /// How this node treats the updates of which it is the primary replica, and that another replica could run.

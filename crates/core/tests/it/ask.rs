@@ -6,6 +6,7 @@ use torc_core::model::causality::{ClientContext, Value};
 use torc_core::model::command::{
     Command, Get, Keys, KeysStart, KeysWant, Options, Put, PutAction, PutContext, Target, Ttl,
 };
+use torc_core::protocol::message::Message;
 
 pub fn target(bucket: BucketId, key: &str) -> Target {
     Target {
@@ -50,4 +51,12 @@ pub fn keys(bucket: BucketId, start: KeysStart, want: KeysWant) -> Command {
         want,
         options: Options::default(),
     })
+}
+
+/// The items of a bundle, or any other message by itself.
+pub fn items(message: &Message) -> &[Message] {
+    match message {
+        Message::Bundle(items) => items,
+        other => std::slice::from_ref(other),
+    }
 }

@@ -55,6 +55,20 @@ fn leaves_that_differ_are_listed_several_pages_at_a_time() {
     assert!(ms < 1_000, "{ms} ms");
 }
 
+/// A node's round covers half of the partitions, and here no other node does the rest.
+#[test]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
+fn a_round_that_has_repaired_much_is_followed_by_the_next_at_once() {
+    let mut cluster = Cluster::with_partitions(3, 2);
+    let [from, other, behind] = [1, 2, 3].map(NodeId);
+    without_hints(&mut cluster, &[from, other]);
+    cluster.control(from, Work::AntiEntropy, PAUSE);
+    cluster.control(behind, Work::AntiEntropy, PAUSE);
+    cluster.cut(behind);
+    let ms = catch_up(&mut cluster, from, behind);
+    assert!(ms < 2_500, "{ms} ms");
+}
+
 #[test]
 #[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn hints_are_delivered_several_batches_at_a_time() {

@@ -24,7 +24,7 @@ use torc_core::protocol::message::{Envelope, Message};
 use torc_core::protocol::tombstone_gc::GcMessage;
 use torc_core::protocol::work::{PaceChange, Work};
 
-pub use crate::ask::{delete, get, keys, put, target};
+pub use crate::ask::{delete, get, items, keys, put, target};
 use crate::disk::Disk;
 
 pub const DEFAULT: BucketId = BucketId(1);
@@ -40,14 +40,6 @@ const fn pace(paused: Option<bool>, run_now: bool) -> PaceChange {
         paused,
         bytes_per_second: None,
         run_now,
-    }
-}
-
-/// The items of a bundle, or any other message by itself.
-pub fn items(message: &Message) -> &[Message] {
-    match message {
-        Message::Bundle(items) => items,
-        other => std::slice::from_ref(other),
     }
 }
 

@@ -110,7 +110,7 @@ impl CachedRecords for Disk {
         let head = RecordKey::from_bytes(&range.start)?;
         let is_within_one_key = range.end.as_ref()?.starts_with(head.group());
         let is_intact = self.corrupt.is_empty() && self.unreadable.is_empty();
-        self.at_hand(&head, class).filter(|_| is_within_one_key && is_intact)?;
-        Some(self.scan(range, size.records_max, size.bytes_max))
+        self.at_hand(&head, class)?;
+        (is_within_one_key && is_intact).then(|| self.scan(range, size.records_max, size.bytes_max))
     }
 }

@@ -23,6 +23,7 @@ mod data_centres;
 mod digest_reads;
 mod disk;
 mod fallbacks;
+mod field_counts;
 mod full_disks;
 mod group;
 mod imports;

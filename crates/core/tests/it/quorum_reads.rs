@@ -67,17 +67,22 @@ fn begin_get(cluster: &mut Cluster, node: NodeId, options: Options) -> RequestId
 }
 
 #[test]
-fn the_first_hundred_reads_of_a_second_ask_all_replicas_and_later_ones_take_turns() {
+fn the_first_hundred_reads_of_a_second_ask_all_replicas_and_later_bursts_take_turns() {
     let (mut cluster, node) = holding(3);
     for _ in 0..2 {
-        let ids = cluster.turn(node, vec![get(REDIS, "key", USUAL); 300]);
-        let reads_at = |peer| {
-            let messages = cluster.wire.iter().filter(|(_, to, _)| *to == peer);
-            messages
-                .map(|(.., envelope)| items(&envelope.message).len())
-                .sum::<usize>()
-        };
-        assert_eq!([cluster.names[1], cluster.names[2]].map(reads_at), [200, 200]);
+        let mut ids = Vec::new();
+        for expected in [[50, 50], [100, 100], [150, 100], [150, 150], [200, 150], [200, 200]] {
+            ids.extend(cluster.turn(node, vec![get(REDIS, "key", USUAL); 50]));
+            let reads_at = |peer| {
+                let messages = cluster.wire.iter().filter(|(_, to, _)| *to == peer);
+                messages
+                    .map(|(.., envelope)| items(&envelope.message).len())
+                    .sum::<usize>()
+            };
+            let mut reads = [cluster.names[1], cluster.names[2]].map(reads_at);
+            reads.sort_unstable_by(|a, b| b.cmp(a));
+            assert_eq!(reads, expected);
+        }
         cluster.repeats = true;
         cluster.deliver();
         assert!(ids.into_iter().all(|id| value(&mut cluster, id) == "old") && is_idle(&cluster));

@@ -1,5 +1,5 @@
-//! Short forms of requests and answers, each of which must say all that the long form would: a batch of acknowledgements,
-//! a read of the fewest replicas or from the cache, and the answer "not modified".
+//! Short forms of requests and answers, each of which must say all that the long form would: a batch of
+//! acknowledgements, a read of the fewest replicas or from the cache, and the answer "not modified".
 
 use bytes::Bytes;
 use torc_core::base::features;
@@ -22,8 +22,8 @@ const THIRD: usize = 2;
 const KEYS: usize = 12;
 
 /// A put must win over one that was acknowledged before it began, also at a node that has missed that one and whose
-/// clock is behind. Its time to live changes the replicas' records although its value loses there. The puts go together,
-/// so that their acknowledgements do too.
+/// clock is behind. Its time to live changes the replicas' records although its value loses there. The puts go
+/// together, so that their acknowledgements do too.
 pub(crate) fn a_later_put_is_stamped_below_an_earlier_one(seed: u64) {
     let bucket = Bucket::available(BucketId(1), BUCKET, Conflict::Lww);
     let mut fixture = Fixture::with_setup(seed, 3, bucket, |setup| {

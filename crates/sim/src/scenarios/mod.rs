@@ -12,6 +12,7 @@ mod copies;
 mod counters;
 mod damage;
 mod fences;
+mod field_counts;
 mod fixture;
 mod full_disks;
 mod idle_groups;
@@ -117,6 +118,10 @@ const SCENARIOS: &[(&str, Scenario)] = named![
     fences::a_strict_read_comes_just_before_the_switch,
     fences::an_answer_outlasts_a_restart,
     fences::the_leader_dies_and_a_step_comes_again,
+    field_counts::a_counted_member_waits_for_its_sync,
+    field_counts::a_counted_set_is_deleted_and_begun_again,
+    field_counts::each_replica_has_missed_another_member,
+    field_counts::members_come_while_a_set_is_counted,
     full_disks::disks_fill_in_turn_and_then_together,
     idle_groups::a_follower_of_an_idle_group_is_paused,
     idle_groups::all_nodes_of_an_idle_group_crash,
@@ -220,10 +225,10 @@ const SCENARIOS: &[(&str, Scenario)] = named![
     tombstones::the_primary_misses_a_persist,
     tombstones::the_replicas_differ_at_the_first_try,
     trims::a_trim_outlasts_a_split_and_a_leader,
-    upgrade_hold::a_hold_races_with_the_last_restart,
-    upgrade_hold::the_last_old_node_is_removed_right_after_a_hold,
-    upgrade_hold::all_nodes_go_back_and_are_upgraded_again,
     upgrade_hold::a_hold_ends_after_a_node_has_gone_back,
+    upgrade_hold::a_hold_races_with_the_last_restart,
+    upgrade_hold::all_nodes_go_back_and_are_upgraded_again,
+    upgrade_hold::the_last_old_node_is_removed_right_after_a_hold,
 ];
 
 /// The scenario that is named `module::function`.

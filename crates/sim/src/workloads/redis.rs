@@ -9,7 +9,7 @@ use torc_core::base::time::Wall;
 use torc_core::model::command::{Clear, Command, Options, Target, UpdateKey, ViewKey};
 use torc_core::model::key::RecordKey;
 use torc_core::model::keyspace::redis_key::RedisKey;
-use torc_core::model::keyspace::{ExpireIf, ExpiryChange, KeyView, Position, Update, UpdateReply, Want};
+use torc_core::model::keyspace::{ExpireIf, ExpiryChange, KeyKind, KeyView, Position, Update, UpdateReply, Want};
 use torc_core::model::outcome::{Cause, Certainty, Outcome};
 
 use crate::checkers::{Violation, bounds};
@@ -39,6 +39,17 @@ enum Expected {
     Reply(UpdateReply),
     View(KeyView),
     WrongType,
+}
+
+impl Expected {
+    /// What `HLEN` answers in place of this view.
+    fn length(&self) -> Option<u64> {
+        match self {
+            Self::View(KeyView::Absent) => Some(0),
+            Self::View(KeyView::Hash { fields, .. }) => Some(fields.len() as u64),
+            _ => None,
+        }
+    }
 }
 
 #[derive(Debug)]
@@ -199,6 +210,8 @@ impl RedisClients {
         let got = match outcome {
             Outcome::Updated(reply, _) => Expected::Reply(reply.clone()),
             Outcome::View(view, _) => Expected::View(*view.clone()),
+            Outcome::Keys(page) if in_flight.expected.length() == Some(page.counted) => in_flight.expected.clone(),
+            Outcome::Keys(page) => Expected::Reply(UpdateReply::Integer(page.counted as i64)),
             Outcome::Failed(failure) if failure.cause == Cause::WrongType => Expected::WrongType,
             Outcome::Failed(failure) => {
                 if failure.certainty == Certainty::Unknown {
@@ -324,7 +337,12 @@ impl RedisClients {
         };
         let mut after = self.clients[client].model.clone();
         let (command, expected) = if self.rng.percent(30) {
-            let want = Want::AllFields(Position::with_budget());
+            let is_count = self.clients[client].told.len().is_multiple_of(2);
+            let want = Want::AllFields(if is_count {
+                Position::for_count(KeyKind::Hash)
+            } else {
+                Position::with_budget()
+            });
             let view = Expected::View(after.view(&want));
             (Command::View(ViewKey { target, want, options }), view)
         } else {

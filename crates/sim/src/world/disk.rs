@@ -6,6 +6,7 @@
 //!                  (reads see it)       lie: believed, still only in the log
 //! ```
 
+mod cache;
 mod contents;
 mod reads;
 
@@ -16,11 +17,11 @@ use torc_core::base::id::{NodeId, Place, Token};
 use torc_core::base::time::Hlc;
 use torc_core::consistent::records;
 use torc_core::model::bucket::{Durability, StorageClass};
-use torc_core::model::causality::{Record, codec};
+use torc_core::model::causality::Record;
 use torc_core::model::key::RecordKey;
 use torc_core::model::storage::{
-    CachedRecords, CleanMarker, Corruption, Direction, DiskSpace, HintMemory, Kept, LogChange, Meta, PageSize, Range,
-    ReplicaState, ScanPage, StoreError, StoreOp, StoreReply, TableUsage, Write,
+    CleanMarker, Corruption, DiskSpace, HintMemory, LogChange, Meta, ReplicaState, StoreError, StoreOp, StoreReply,
+    Write,
 };
 
 use crate::rng::Rng;
@@ -167,36 +168,6 @@ impl Default for Disk {
             corrupt: Vec::new(),
             lent: Vec::new(),
         }
-    }
-}
-
-impl CachedRecords for Disk {
-    fn at_hand(&mut self, key: &RecordKey, class: StorageClass) -> Option<Option<&Arc<Record>>> {
-        self.cached(key, class)
-    }
-
-    /// As in the real store, only the records of memory buckets are kept decoded.
-    fn kept(&mut self, key: &RecordKey, class: StorageClass) -> Option<Option<Kept<'_>>> {
-        if class == StorageClass::Memory {
-            return Some(self.cached(key, class)?.map(|record| Kept::Decoded(record)));
-        }
-        let encoded = self.cached(key, class)?.map(|record| codec::encode(record));
-        Some(encoded.map(|encoded| {
-            self.lent = encoded;
-            Kept::Encoded(&self.lent)
-        }))
-    }
-
-    fn page_at_hand(&mut self, range: &Range, class: StorageClass, size: PageSize) -> Option<ScanPage> {
-        let head = RecordKey::from_bytes(&range.start)?;
-        let is_within_one_key = range.end.as_ref()?.starts_with(head.group());
-        self.cached(&head, class).filter(|_| is_within_one_key)?;
-        self.scan(range, Direction::Forwards, class, size.records_max, size.bytes_max)
-            .ok()
-    }
-
-    fn share_cache(&mut self, _: TableUsage) -> u64 {
-        self.table_bytes_max
     }
 }
 
@@ -470,16 +441,6 @@ impl Disk {
             return None;
         }
         self.records(class).get(key)
-    }
-
-    /// What a cache in front of the disk would know; `None` for a miss. It has about three records of four, and a
-    /// record stays in or out of it until it is written.
-    fn cached(&self, key: &RecordKey, class: StorageClass) -> Option<Option<&Arc<Record>>> {
-        let is_unreadable = class == StorageClass::Disk && self.damaged.contains(key);
-        let record = self.records(class).get(key);
-        let version = record.map_or(0, |record| record.weight() as u64);
-        let is_cold = (key.hash64() ^ version).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 62 == 0;
-        (self.has_cache && !self.is_out_of_service && !is_unreadable && !is_cold).then_some(record)
     }
 
     /// The record that the disk has reported durable, unless it is damaged.

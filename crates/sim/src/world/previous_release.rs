@@ -6,6 +6,7 @@ use torc_core::base::features;
 use torc_core::cluster::Cluster;
 use torc_core::model::read::ReadWant;
 use torc_core::model::storage::StoreOp;
+use torc_core::model::summary::Detail;
 use torc_core::protocol::client_registry::RegistryMessage;
 use torc_core::protocol::consistent::ConsistentMessage;
 use torc_core::protocol::message::Message;
@@ -47,7 +48,16 @@ impl World {
 
 fn needed_feature(message: &Message) -> Option<u64> {
     match message {
-        Message::Read(read) if matches!(read.want, ReadWant::Range { summary: Some(_), .. }) => Some(features::UPKEEP),
+        Message::Read(read)
+            if let ReadWant::Range {
+                summary: Some(detail), ..
+            } = read.want =>
+        {
+            match detail {
+                Detail::Nothing | Detail::Keys | Detail::Count(_) => Some(features::UPKEEP),
+                Detail::Fields => Some(features::RELEASE_0_5),
+            }
+        }
         Message::TombstoneGc(GcMessage::Ask { is_aged: true, .. })
         | Message::Presence(RegistryMessage::AskRoom)
         | Message::Consistent(ConsistentMessage::Quiescent(_)) => Some(features::UPKEEP),

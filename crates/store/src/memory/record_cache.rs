@@ -1,5 +1,6 @@
 //! The record cache: records by the hashes of their keys, absent records included. Of two keys with one hash, only
-//! the later is cached. It also has the [name lists](super::name_list) of small keys. Only the node's thread uses the cache, so it needs no lock.
+//! the later is cached. It also has the [name lists](super::name_list) of small keys. Only the node's thread uses the
+//! cache, so it needs no lock.
 
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, BuildHasherDefault, Hasher, RandomState};
@@ -56,6 +57,13 @@ impl Hasher for Prehashed {
 
     fn finish(&self) -> u64 {
         self.0
+    }
+}
+
+fn list_in<'a>(cached: &'a Cached, head: &RecordKey) -> Option<NameList<'a>> {
+    match cached.kept_of(head)?? {
+        Kept::Encoded(list) => Some(NameList(list)),
+        Kept::Decoded(_) => None,
     }
 }
 
@@ -121,7 +129,26 @@ impl RecordCache {
     /// Prefetches these records into the processor's cache. A look-up has four dependent memory accesses. In a short
     /// loop the processor overlaps the misses of many records, so each step has its own loop.
     pub(crate) fn look_ahead(&self, keys: &[RecordKey]) {
-        let hashes = Vec::from_iter(keys.iter().map(|key| self.hash(key)));
+        self.prefetch(keys.iter().map(|key| self.hash(key)));
+    }
+
+    /// As [`Self::look_ahead`], for the name lists of these heads.
+    pub(crate) fn look_ahead_to_lists(&self, heads: &[RecordKey]) {
+        if self.has_lists {
+            self.prefetch(heads.iter().map(|head| self.hash_of_list(head)));
+        }
+    }
+
+    /// As [`Self::look_ahead`], for the name lists that [`Self::add_name`] will need for these records.
+    pub(crate) fn look_ahead_to_add<'a>(&self, keys: impl Iterator<Item = &'a RecordKey>) {
+        if self.has_lists {
+            let fields = keys.filter(|key| !key.sort_key().is_empty());
+            self.prefetch(fields.map(|key| self.hash_of_list(&key.with_sort_key(&[]))));
+        }
+    }
+
+    fn prefetch(&self, hashes: impl Iterator<Item = u64>) {
+        let hashes = Vec::from_iter(hashes);
         let found = Vec::from_iter(hashes.into_iter().map(|hash| self.records.peek(&hash)));
         found.into_iter().flatten().for_each(Cached::prefetch);
     }
@@ -157,10 +184,12 @@ impl RecordCache {
     }
 
     pub(crate) fn names_of(&self, head: &RecordKey) -> Option<NameList<'_>> {
-        match self.records.get(&self.hash_of_list(head))?.kept_of(head)?? {
-            Kept::Encoded(list) => Some(NameList(list)),
-            Kept::Decoded(_) => None,
-        }
+        list_in(self.records.get(&self.hash_of_list(head))?, head)
+    }
+
+    /// Like [`Self::names_of`], but this does not count as a use for eviction.
+    pub(crate) fn peek_names_of(&self, head: &RecordKey) -> Option<NameList<'_>> {
+        list_in(self.records.peek(&self.hash_of_list(head))?, head)
     }
 
     /// Caches a list that [`NameList::encode`] has made.

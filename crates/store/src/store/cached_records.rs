@@ -2,13 +2,17 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use torc_core::model::bucket::StorageClass;
 use torc_core::model::causality::Record;
 use torc_core::model::key::RecordKey;
 use torc_core::model::storage::{CachedRecords, Direction, Kept, PageSize, Range, ScanPage, TableUsage};
 
-use super::small_keys::is_within_one_key;
+use super::small_keys::{head_and_end, is_within_one_key};
 use super::{CACHE_PARTS, Store};
+
+/// So many fields of each key are prefetched. More would push one another out of the processor's cache.
+const PREFETCHED_FIELDS_MAX: usize = 7;
 
 impl CachedRecords for Store {
     fn at_hand(&mut self, key: &RecordKey, class: StorageClass) -> Option<Option<&Arc<Record>>> {
@@ -64,6 +68,51 @@ impl CachedRecords for Store {
         }
     }
 
+    #[inline]
+    fn lend_stored(&mut self, key: &RecordKey, class: StorageClass) -> Option<Option<&[u8]>> {
+        if class == StorageClass::Memory || self.shared.is_out_of_service() {
+            return None;
+        }
+        let stored = match self.cache.kept(key)? {
+            Some(kept) => Some(stored_form(kept)?),
+            None => None,
+        };
+        self.cache_hits += 1;
+        Some(stored)
+    }
+
+    fn lend_page(
+        &mut self,
+        range: &Range,
+        class: StorageClass,
+        size: PageSize,
+        visit: &mut dyn FnMut(&RecordKey, &[u8]),
+    ) -> Option<Option<Bytes>> {
+        if class == StorageClass::Memory || self.shared.is_out_of_service() {
+            return None;
+        }
+        let (head, end) = head_and_end(range)?;
+        let next = self.visit_cached((&head, end), size, |key, kept| {
+            stored_form(kept).map(|stored| visit(key, stored))
+        })?;
+        self.cache_hits += 1;
+        Some(next)
+    }
+
+    fn look_ahead_to_pages(&self, heads: &[RecordKey]) {
+        self.cache.look_ahead_to_lists(heads);
+        let mut keys = Vec::with_capacity(2 * heads.len());
+        for head in heads {
+            let Some(list) = self.cache.peek_names_of(head) else {
+                continue;
+            };
+            let sort_keys = list.sort_keys().take(PREFETCHED_FIELDS_MAX);
+            keys.push(head.clone());
+            keys.extend(sort_keys.map(|sort_key| head.with_sort_key(sort_key)));
+        }
+        self.cache.look_ahead(&keys);
+    }
+
     fn look_ahead(&self, keys: &[RecordKey]) {
         self.cache.look_ahead(keys);
         let uncached = keys.iter().filter(|key| !self.cache.has(key));
@@ -97,5 +146,12 @@ impl CachedRecords for Store {
         whole
             .saturating_sub(self.cache.bytes() + whole / CACHE_PARTS)
             .max(whole / 2)
+    }
+}
+
+fn stored_form(kept: Kept<'_>) -> Option<&[u8]> {
+    match kept {
+        Kept::Encoded(stored) => Some(stored),
+        Kept::Decoded(_) => None,
     }
 }

@@ -387,6 +387,7 @@ impl Store {
             return Some(StoreReply::Done);
         }
         let must_sync = durability == Durability::Synced;
+        self.cache.look_ahead_to_add(writes.iter().map(|write| &write.key));
         self.unindexed.on_queued(token);
         self.shared.queue.push(token, must_sync, |batch| {
             for write in are_in(StorageClass::Disk) {

@@ -3,11 +3,14 @@
 //! so the next scan of the key needs only the cache, unless one of the records has left it.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 
+use bytes::Bytes;
 use torc_core::base::id::Token;
 use torc_core::base::limits::SORT_KEY_BYTES_MAX;
+use torc_core::model::causality::codec;
 use torc_core::model::key::RecordKey;
-use torc_core::model::storage::{Direction, PageSize, Range, ScanPage};
+use torc_core::model::storage::{Direction, Kept, PageSize, Range, ScanPage};
 
 use super::Store;
 use crate::memory::name_list::{NAMES_MAX, NameList};
@@ -100,21 +103,43 @@ impl Store {
     }
 
     fn cached_page(&self, head: &RecordKey, end: &[u8], size: PageSize) -> Option<ScanPage> {
+        let mut page = ScanPage::default();
+        page.next = self.visit_cached((head, end), size, |key, kept| {
+            let record = match kept {
+                Kept::Encoded(stored) => Arc::new(codec::decode_kept(stored)?),
+                Kept::Decoded(_) => self.cache.get(key)??,
+            };
+            page.records.push((key.clone(), record));
+            Some(())
+        })?;
+        Some(page)
+    }
+
+    /// Lends `visit` the cached records of a page of a key, and returns where the next page begins. `None` if the cache
+    /// lacks one of them, or if `visit` gives up.
+    pub(super) fn visit_cached(
+        &self,
+        (head, end): (&RecordKey, &[u8]),
+        size: PageSize,
+        mut visit: impl FnMut(&RecordKey, Kept<'_>) -> Option<()>,
+    ) -> Option<Option<Bytes>> {
         let list = self.cache.names_of(head).filter(|list| list.end() == end)?;
         let fields = list.sort_keys().map(|sort_key| head.with_sort_key(sort_key));
-        let mut page = ScanPage::default();
+        let mut records = 0;
         let mut bytes = 0;
         for key in std::iter::once(head.clone()).chain(fields) {
-            let Some(record) = self.cache.get(&key)? else { continue };
-            let is_full = page.records.len() >= size.records_max as usize || bytes >= size.bytes_max;
-            if is_full && !page.records.is_empty() {
-                page.next = Some(key.to_bytes());
-                break;
+            let Some(record) = self.cache.kept(&key)? else { continue };
+            if records > 0 && (records >= size.records_max || bytes >= size.bytes_max) {
+                return Some(Some(key.to_bytes()));
             }
-            bytes += record.weight();
-            page.records.push((key, record));
+            records += 1;
+            bytes += match record {
+                Kept::Encoded(stored) => stored.len(),
+                Kept::Decoded(record) => record.weight(),
+            };
+            visit(&key, record)?;
         }
-        Some(page)
+        Some(None)
     }
 
     fn cache_key(&mut self, head: &RecordKey, end: &[u8], page: &ScanPage) {
@@ -136,7 +161,7 @@ impl Store {
 }
 
 /// If a range begins at a key's head and ends within that key: the head, and the sort key at which it ends.
-fn head_and_end(range: &Range) -> Option<(RecordKey, &[u8])> {
+pub(super) fn head_and_end(range: &Range) -> Option<(RecordKey, &[u8])> {
     let head = RecordKey::from_bytes(&range.start).filter(|head| head.sort_key().is_empty())?;
     let end = range.end.as_ref()?.strip_prefix(head.as_bytes())?;
     (1..=SORT_KEY_BYTES_MAX).contains(&end.len()).then_some((head, end))

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use proptest::collection::vec;
 use proptest::prelude::*;
 use torc_core::model::bucket::{Durability, StorageClass};
+use torc_core::model::causality::codec;
 use torc_core::model::key::RecordKey;
 use torc_core::model::storage::{CachedRecords, PageSize, Range, ScanPage, StoreOp, Write};
 
@@ -18,6 +19,7 @@ fn name(number: u64, field: u8) -> RecordKey {
     }
 }
 
+/// A page of a key. Whatever the store lends of it in stored form must be the same.
 fn page(tested: &mut Tested, number: u64, records_max: u32) -> Option<ScanPage> {
     let range = Range {
         bucket: BUCKET,
@@ -25,9 +27,21 @@ fn page(tested: &mut Tested, number: u64, records_max: u32) -> Option<ScanPage> 
         end: Some(key(number).with_sort_key(&[2]).to_bytes()),
     };
     let bytes_max = 1 << 20;
-    tested
-        .store
-        .page_at_hand(&range, StorageClass::Disk, PageSize { records_max, bytes_max })
+    let size = PageSize { records_max, bytes_max };
+    let mut lent = Vec::new();
+    let mut visit = |key: &RecordKey, stored: &[u8]| lent.push((key.clone(), stored.to_vec()));
+    let next = tested.store.lend_page(&range, StorageClass::Disk, size, &mut visit);
+    let misses = tested.store.stats().cache_misses;
+    let page = tested.store.page_at_hand(&range, StorageClass::Disk, size)?;
+    assert_eq!(next.is_some(), tested.store.stats().cache_misses == misses);
+    if let Some(next) = next {
+        let stored = page
+            .records
+            .iter()
+            .map(|(key, record)| (key.clone(), codec::encode(record)));
+        assert_eq!((lent, next), (stored.collect(), page.next.clone()));
+    }
+    Some(page)
 }
 
 /// How many records a scan finds, and whether it had to go past the cache.

@@ -29,7 +29,7 @@ pub(super) struct Exchange {
     pub(super) is_replaying: bool,
     listings: Vec<Listing>,
     /// Repairs that listings have made.
-    repairs: usize,
+    pub(super) repairs: usize,
     /// False while the exchange can start nothing new; the next answer sets it again.
     may_advance: bool,
 }

@@ -28,7 +28,7 @@ use crate::site::background::{Runs, page_at};
 use crate::site::event::Event;
 use crate::site::merkle::trees::TreeId;
 
-/// A round begins at most this often, in milliseconds.
+/// The pause between two rounds that find little, in milliseconds.
 const ROUND_MS: u64 = 5_000;
 /// The delay before an exchange with a peer that has come up, in milliseconds: its hints are delivered first.
 const UP_MS: u64 = 1_000;
@@ -79,6 +79,10 @@ pub(crate) struct AntiEntropy {
     /// The exchanges that this round has yet to begin.
     left: VecDeque<(NodeId, TreeSet, Vec<PartitionId>)>,
     exchange: Option<Exchange>,
+    /// The records that this round has found by their trees, and repaired.
+    repairs: usize,
+    /// This round has begun without a pause, for the partitions that the last one left out.
+    is_second_half: bool,
     answers: Answers,
     dirty: BTreeSet<(TreeId, NodeId)>,
     /// What the current pass has not found equal yet: one for each partition, group and peer that it took on.
@@ -104,6 +108,8 @@ impl AntiEntropy {
             away: Vec::new(),
             left: VecDeque::new(),
             exchange: None,
+            repairs: 0,
+            is_second_half: false,
             answers: Answers::default(),
             dirty: BTreeSet::new(),
             open: 0,
@@ -274,6 +280,9 @@ impl AntiEntropy {
     fn end(&mut self, site: &mut Site) {
         let Some(exchange) = self.exchange.take() else { return };
         site.stats.entropy_exchanges += 1;
+        if exchange.flow.has_repaired {
+            self.repairs += exchange.repairs;
+        }
         let group = exchange.group;
         let peer = exchange.flow.peer;
         exchange.replay.give_back(peer, site);
@@ -297,7 +306,14 @@ impl AntiEntropy {
         self.rounds = self.rounds.wrapping_add(1);
         let is_coming_up = |peer| !site.peers.is_up(peer) && site.missed.names_for(peer) > 0;
         let is_awaited = site.peers.connected().any(is_coming_up);
-        self.round_at = site.now.time.plus_ms(if is_awaited { UP_MS } else { ROUND_MS });
+        // A round covers half of the partitions. If those were far behind, the others are too.
+        self.is_second_half = std::mem::take(&mut self.repairs) >= FAR_BEHIND_NAMES && !self.is_second_half;
+        let pause_ms = match self.is_second_half {
+            true => 0,
+            false if is_awaited => UP_MS,
+            false => ROUND_MS,
+        };
+        self.round_at = site.now.time.plus_ms(pause_ms);
     }
 
     /// A run must find everything equal, including what it has repaired: some repairs may not have arrived.

@@ -10,7 +10,7 @@ use smallvec::SmallVec;
 use crate::available::coordinator::lifecycle::Meta;
 use crate::available::coordinator::merged::Merged;
 use crate::base::id::NodeId;
-use crate::base::limits::{PAGE_BYTES_MAX, RECORD_BYTES_EXPECTED};
+use crate::base::limits::{PAGE_BYTES_MAX, RECORD_BYTES_EXPECTED, SHORT_ANSWER_BYTES_MAX};
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::{Hlc, Time};
 use crate::model::outcome::{Answered, Cause};
@@ -104,12 +104,16 @@ impl DigestRound {
         let want = |detail| ReadWant::Range {
             range: range.clone(),
             records_max,
-            bytes_max: PAGE_BYTES_MAX as u32,
+            bytes_max: if detail == Detail::Fields {
+                SHORT_ANSWER_BYTES_MAX
+            } else {
+                PAGE_BYTES_MAX
+            } as u32,
             above: Hlc::ZERO,
             summary: Some(detail),
         };
         let of_lister = want(detail);
-        let of_others = want(Detail::Nothing);
+        let of_others = want(detail_of_others(detail));
         let attempt = Attempt {
             op: meta.id,
             number: site.next_attempt(),
@@ -184,15 +188,27 @@ impl DigestRound {
             return;
         }
         let is_rebuilding = answer.rebuilding && !active(Mutant::RebuildingCounts);
-        let summary = answer.summary.as_deref().copied();
-        let Some(summary) = summary else {
-            return self.on_failed(from);
-        };
         if is_rebuilding || !answer.damaged.is_empty() {
             return self.on_failed(from);
         }
         self.heard.count(from);
+        // A replica that has not counted a key's fields yet would still answer a read of them.
+        let Some(&summary) = answer.summary.as_deref() else {
+            return self.agreed.fail(from);
+        };
         self.digests.push((from, summary.digest));
+        // Each replica sends a whole count of fields, so a silent lister need not be waited for.
+        if self.listed.is_none()
+            && matches!(
+                self.want,
+                ReadWant::Range {
+                    summary: Some(Detail::Fields),
+                    ..
+                }
+            )
+        {
+            self.lister = from;
+        }
         if from == self.lister {
             self.listed = Some((answer, summary));
         }
@@ -260,9 +276,17 @@ impl DigestRound {
         }
         let mut want = self.want.clone();
         if let ReadWant::Range { summary, .. } = &mut want {
-            *summary = Some(Detail::Nothing);
+            *summary = summary.map(detail_of_others);
         }
         site.ask_reads(&std::mem::take(&mut self.spares), self.attempt, &want);
+    }
+}
+
+/// What is asked of the replicas other than the lister. A count of fields has a digest of its own kind.
+fn detail_of_others(of_lister: Detail) -> Detail {
+    match of_lister {
+        Detail::Fields => Detail::Fields,
+        Detail::Nothing | Detail::Keys | Detail::Count(_) => Detail::Nothing,
     }
 }
 

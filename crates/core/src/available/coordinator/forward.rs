@@ -7,8 +7,6 @@
 //! A replica that falls silent is given up within half a second ([`crate::site::silence`]): it may have run what it was
 //! sent, and later commands go elsewhere.
 
-use std::collections::VecDeque;
-
 use smallvec::SmallVec;
 
 use crate::available::coordinator::idempotence::is_idempotent;
@@ -23,7 +21,6 @@ use crate::base::id::{Epoch, NodeId};
 use crate::base::mutants::{Mutant, active};
 use crate::model::command::{Command, Put, PutAction, UpdateKey};
 use crate::model::outcome::{Cause, Certainty, Failure, Outcome};
-use crate::model::quorum::Replica;
 use crate::protocol::message::{self, Message, Refusal};
 use crate::site::Site;
 use crate::site::event::Event;
@@ -35,11 +32,11 @@ use crate::site::silence::Wait;
 pub(crate) struct Forwarding {
     meta: Meta,
     command: Command,
-    /// The replicas that have not been tried, best first.
-    candidates: VecDeque<NodeId>,
-    /// The non-replicas that may take the write as a hint when no replica would run it, best first; this node may be
+    /// The replicas that have not been tried, best last.
+    candidates: SmallVec<[NodeId; 4]>,
+    /// The non-replicas that may take the write as a hint when no replica would run it, best last; this node may be
     /// one of them.
-    fallbacks: VecDeque<NodeId>,
+    fallbacks: SmallVec<[NodeId; 4]>,
     /// The node that was asked last is a fallback.
     asks_fallback: bool,
     /// The node whose answer is awaited; `None` before the first send.
@@ -61,21 +58,22 @@ pub(crate) struct Forwarding {
 }
 
 impl Forwarding {
-    /// Sends the command to the first reachable replica among `replicas`, which leaves out this node.
-    pub(crate) fn start(meta: Meta, mut command: Command, replicas: &[Replica], site: &mut Site) -> Option<Self> {
+    /// Sends the command to the best reachable replica other than this node.
+    pub(crate) fn start(meta: Meta, mut command: Command, plan: &CheckedTarget, site: &mut Site) -> Option<Self> {
         fix_expiry(&mut command, site);
         fix_quorums(&mut command, site);
+        let replicas = &plan.replicas;
         let others = replicas.iter().filter(|replica| replica.node != site.id);
-        let mut candidates: Vec<&Replica> = others.filter(|replica| site.peers.is_up(replica.node)).collect();
+        let mut candidates = SmallVec::<[_; 3]>::from_iter(others.filter(|replica| site.peers.is_up(replica.node)));
         candidates.sort_by_key(|replica| rank(&command, replica, site));
-        let candidates = candidates.into_iter().map(|replica| replica.node).collect();
-        let plan = plan_of(&command, site).ok();
-        let fallbacks = match &plan {
-            Some(plan) if may_be_stamped_by_fallback(&command) => site.fallbacks(&plan.key),
-            Some(_) | None => SmallVec::new(),
+        let candidates = candidates.iter().rev().map(|replica| replica.node).collect();
+        let fallbacks = if may_be_stamped_by_fallback(&command) {
+            site.fallbacks(&plan.key)
+        } else {
+            SmallVec::new()
         };
-        let epoch = plan.as_ref().map_or_else(Epoch::default, |plan| plan.replicas.epoch);
-        let needed = plan.map_or(1, |plan| needed(&command, &plan, site));
+        let epoch = replicas.epoch;
+        let needed = needed(&command, plan, site);
         let n = replicas.len() as u8;
         let refusal = full_disk::refusal_to_stamp(site);
         let is_replica = replicas.iter().any(|replica| replica.node == site.id);
@@ -85,7 +83,7 @@ impl Forwarding {
             meta,
             command,
             candidates,
-            fallbacks: fallbacks.iter().map(|fallback| fallback.node).collect(),
+            fallbacks: fallbacks.iter().rev().map(|fallback| fallback.node).collect(),
             asks_fallback: false,
             wait: None,
             n,
@@ -201,7 +199,7 @@ impl Forwarding {
     }
 
     fn send_next(&mut self, site: &mut Site) -> OperationProgress {
-        while let Some(node) = self.candidates.pop_front() {
+        while let Some(node) = self.candidates.pop() {
             if site.peers.is_up(node) {
                 return self.send(node, false, site);
             }
@@ -212,7 +210,7 @@ impl Forwarding {
         if self.may_run_here {
             return self.run_here(RunsAt::Here, site);
         }
-        while let Some(node) = self.fallbacks.pop_front()
+        while let Some(node) = self.fallbacks.pop()
             && self.may_be_fallback()
         {
             if node == site.id && can_be_fallback(&self.command, site) {

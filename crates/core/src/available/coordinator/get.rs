@@ -72,7 +72,7 @@ impl Getting {
 
     fn reply(&mut self, site: &mut Site) {
         self.replied = true;
-        let merged = self.round.merged();
+        let merged = self.round.take_merged();
         let record = merged.record(&self.key).map(|record| &**record);
         let found = found(
             record,

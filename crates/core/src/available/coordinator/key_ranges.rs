@@ -4,7 +4,6 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use smallvec::SmallVec;
 
 use crate::available::coordinator::digest_round::{Agreement, DigestRound};
 use crate::available::coordinator::lifecycle::Meta;
@@ -272,15 +271,13 @@ fn end_of_window(
     bucket: &Bucket,
     site: &Site,
 ) -> Option<PartitionId> {
-    let set = |replicas: &[Replica]| -> SmallVec<[u32; 8]> {
-        let mut nodes: SmallVec<[u32; 8]> = replicas.iter().map(|replica| replica.node.0).collect();
-        nodes.sort_unstable();
-        nodes
+    let are_same = |one: &[Replica], other: &[Replica]| {
+        one.len() == other.len() && one.iter().all(|replica| other.contains(replica))
     };
-    let sides = |replicas: &Replicas| (set(replicas), set(replicas.others()));
-    let wanted = sides(replicas);
+    let has_same_sides = |row: &Replicas| are_same(row, replicas) && are_same(row.others(), replicas.others());
     let is_other = |partition: &PartitionId| {
-        width == Width::OnePartition || sides(&site.routing.replicas((*partition, bucket.id))) != wanted
+        let row = site.routing.ring().row((*partition, bucket.id));
+        width == Width::OnePartition || !row.is_some_and(has_same_sides)
     };
     site.routing
         .partitions()

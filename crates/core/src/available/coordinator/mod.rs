@@ -12,6 +12,7 @@ pub(crate) mod alone;
 pub(crate) mod batch;
 pub(crate) mod busy_replicas;
 pub(crate) mod coalesced;
+pub(crate) mod count_fields;
 pub(crate) mod digest_round;
 pub(crate) mod fold;
 pub(crate) mod forward;
@@ -53,6 +54,8 @@ pub(crate) enum Operation {
     Update(Box<update::Updating>),
     /// Redis reads.
     View(Box<view::View>),
+    /// The length of a hash or a set.
+    CountFields(Box<count_fields::CountingFields>),
     /// Listings of the sort keys under one partition key.
     List(Box<list::Listing>),
     /// Scans and counts of a bucket's keys.
@@ -80,6 +83,7 @@ impl Operation {
             Self::WritesAlone(operation) => operation.on(event, site),
             Self::Update(operation) => operation.on(event, site),
             Self::View(operation) => operation.on(event, site),
+            Self::CountFields(operation) => operation.on(event, site),
             Self::List(operation) => operation.on(event, site),
             Self::Keys(operation) => operation.on(event, site),
             Self::Batch(operation) => operation.on(event, site),
@@ -116,7 +120,10 @@ impl Operation {
             Command::Update(command) => {
                 update::Updating::start(meta, command, site).map(|begun| Self::Update(Box::new(begun)))
             }
-            Command::View(command) => view::View::start(meta, command, site).map(Self::View),
+            Command::View(command) => match count_fields::CountingFields::start(meta, &command, site) {
+                Some(begun) => Some(Self::CountFields(Box::new(begun))),
+                None => view::View::start(meta, command, site).map(Self::View),
+            },
             Command::List(command) => {
                 list::Listing::start(meta, command, site).map(|begun| Self::List(Box::new(begun)))
             }

@@ -42,16 +42,15 @@ struct Candidate {
     hedge_after_us: u64,
 }
 
-/// Takes the spares out of the reachable replicas in `ask`. This node is always asked if it is a replica. `rotation`
-/// differs from read to read.
+/// Takes the spares out of the reachable replicas in `ask`. This node is always asked if it is a replica.
 pub(crate) fn take_spares(
     ask: &mut SmallVec<[Replica; 3]>,
     tally: &Tally,
     breadth: Breadth,
-    (meta, rotation): (Meta, usize),
+    meta: Meta,
     site: &mut Site,
 ) -> Option<Spares> {
-    let mut candidates = candidates(ask, rotation, site);
+    let mut candidates = candidates(ask, site);
     let now = site.now.time;
     let mut asks_near = None;
     let mut nodes = SmallVec::new();
@@ -90,7 +89,8 @@ pub(crate) fn take_spares(
 }
 
 /// The peers among the replicas, the best first.
-fn candidates(replicas: &[Replica], rotation: usize, site: &mut Site) -> SmallVec<[Candidate; 5]> {
+fn candidates(replicas: &[Replica], site: &mut Site) -> SmallVec<[Candidate; 5]> {
+    let rotation = site.read_rotation();
     let own = site.id;
     let peers = replicas.iter().filter(|replica| replica.node != own);
     let count = peers.clone().count();

@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use smallvec::SmallVec;
 
 use crate::available::coordinator::coalesced::{CoalescedFate, CoalescedUpdates};
 use crate::available::coordinator::fold;
@@ -34,7 +35,7 @@ use crate::model::quorum::{Need, QuorumSize, Tally};
 use crate::model::storage::Space;
 use crate::protocol::message::{Attempt, Refusal, WriteResult};
 use crate::site::Site;
-use crate::site::change::{Change, Changed, Registers};
+use crate::site::change::{Change, Changed};
 use crate::site::event::Event;
 use crate::site::key_locks::WaitingUpdate;
 use crate::site::local::Origin;
@@ -361,19 +362,19 @@ impl Updating {
         }
         self.coalesced.tell_too_early(site);
         // If several rounds have read a record, the first one's state is taken: the update was computed on it.
-        let found = gathering.records.iter().rev();
-        let found: BTreeMap<_, _> = found.map(|(key, record)| (key, record)).collect();
+        let mut found = SmallVec::<[_; 4]>::from_iter(&gathering.records);
+        found.sort_by(|a, b| a.0.cmp(&b.0));
         let written = writes.into_iter().map(|(sort, registers)| {
             let key = self.plan.key.with_sort_key(&sort);
-            let base = found.get(&key).map(|record| Arc::clone(record));
-            (key, Change::Registers(Registers { base, registers }))
+            let first = found.get(found.partition_point(|record| record.0 < key));
+            let base = first.filter(|record| record.0 == key);
+            let base = base.map(|record| Arc::clone(&record.1));
+            (key, Change::registers(base, registers))
         });
-        let standing = standing.into_iter().map(|(key, record)| {
-            let base = Some(record);
-            let registers = LwwRecord::default();
-            (key, Change::Registers(Registers { base, registers }))
-        });
+        let standing = standing.into_iter();
+        let standing = standing.map(|(key, record)| (key, Change::registers(Some(record), LwwRecord::default())));
         let changes = written.chain(standing).collect();
+        drop(found);
         self.gathered = Some(gathering);
         self.stage = Stage::Committing;
         self.attempt += 1;

@@ -187,8 +187,9 @@ impl Gathering {
     }
 
     fn on_ready(&mut self, want: &Want, site: &mut Site) -> RoundState {
-        let merged = self.round.merged();
-        self.add(&merged, want);
+        let merged = self.round.take_merged();
+        let complete_up_to = merged.complete_up_to.clone();
+        self.add(merged, want);
         if self.bytes > GATHER_BYTES_MAX {
             return RoundState::Failed(Cause::ResultTooLarge {
                 limit: GATHER_BYTES_MAX as u64,
@@ -199,7 +200,7 @@ impl Gathering {
             self.set_bookmark(want, site);
             return RoundState::Ready;
         }
-        match self.next_range(merged.complete_up_to, site) {
+        match self.next_range(complete_up_to, site) {
             Some(rest) => self.read_on(rest, want, site),
             None => RoundState::Ready,
         }
@@ -224,7 +225,11 @@ impl Gathering {
         let Some(start) = next else { return self.skipped.take() };
         let rest = Range { start, ..range.clone() };
         let may_jump = self.pages == 1 && self.gathered.is_collection(site.expiry_wall());
-        let bookmark = site.bookmarks.of(&self.plan.key).filter(|_| may_jump);
+        let bookmark = if may_jump {
+            site.bookmarks.of(&self.plan.key)
+        } else {
+            None
+        };
         let Some(start) = bookmark
             .map(|field| field.to_bytes())
             .filter(|start| *start > rest.start)
@@ -260,19 +265,24 @@ impl Gathering {
         self.state(want, site)
     }
 
-    fn add(&mut self, merged: &Merged, want: &Want) {
+    fn add(&mut self, mut merged: Merged, want: &Want) {
         self.gathered.partition_cleared_at = merged.cleared_at(&self.plan.key);
         let skipped = self.skipped.as_ref().map(|skipped| &skipped.start);
         self.gathered.next = merged.complete_up_to.as_ref().or(skipped).cloned();
         self.gathered.whole |= self.range.is_some() && self.gathered.next.is_none();
         for (key, record) in &merged.records {
             self.gathered.absorb(key, record);
-            // `Want::Head` asks only whether some field is visible. Many may not be, so its fields are neither kept
-            // here nor counted against the size limit.
-            if *want != Want::Head || !key.is_field() {
-                self.bytes += record.weight();
-                self.records.push((key.clone(), Arc::clone(record)));
-            }
+        }
+        // `Want::Head` asks only whether some field is visible. Many may not be, so its fields are neither kept here
+        // nor counted against the size limit.
+        if *want == Want::Head {
+            merged.records.retain(|(key, _)| !key.is_field());
+        }
+        self.bytes += merged.records.iter().map(|(_, record)| record.weight()).sum::<usize>();
+        if self.records.is_empty() {
+            self.records = merged.records;
+        } else {
+            self.records.append(&mut merged.records);
         }
     }
 }

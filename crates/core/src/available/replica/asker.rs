@@ -35,11 +35,17 @@ impl Asker {
         let Self { node, op, attempt, .. } = self;
         if node == site.id {
             site.notify(op, Event::Read(node, attempt, answer));
-        } else if known.is_some() && (answer.digest() == known || active(Mutant::CopiesUncompared)) {
-            site.send(&[node], Message::NotModified { op, attempt });
+        } else if known.is_some() && is_known(answer.digest(), known) {
+            self.answer_not_modified(site);
         } else {
             site.send(&[node], Message::ReadReply(ReadReply { op, attempt, answer }));
         }
+    }
+
+    /// Tells a peer that its conditional read has found what it has already.
+    pub(crate) fn answer_not_modified(self, site: &mut Site) {
+        let Self { node, op, attempt, .. } = self;
+        site.send(&[node], Message::NotModified { op, attempt });
     }
 
     /// Refuses without effect and asks for a new plan: usually one of the two nodes has seen a ring change that the
@@ -57,4 +63,9 @@ impl Asker {
             site.refuse(node, Some(op), attempt, reason);
         }
     }
+}
+
+/// True if the asker of a conditional read has an answer with this digest.
+pub(crate) fn is_known(digest: Option<u128>, known: Option<u128>) -> bool {
+    digest.is_some() && (digest == known || active(Mutant::CopiesUncompared))
 }

@@ -54,13 +54,21 @@ pub(crate) struct Rewrite {
     pub key: RecordKey,
     /// What the old record adds to its Merkle tree.
     pub old_hash: u128,
+    /// The old record or its absence, if that was decoded.
+    pub old: Option<Option<Arc<Record>>>,
     pub new: Arc<Record>,
 }
 
 impl Rewrite {
-    pub(crate) fn new(key: RecordKey, old: Option<&Record>, new: Arc<Record>, site: &Site) -> Self {
-        let old_hash = site.trees.hash_of(&key, old.map(Kept::Decoded));
-        Self { key, old_hash, new }
+    pub(crate) fn new(key: RecordKey, old: Option<Arc<Record>>, new: Arc<Record>, site: &Site) -> Self {
+        let old_hash = site.trees.hash_of(&key, old.as_deref().map(Kept::Decoded));
+        let old = Some(old);
+        Self {
+            key,
+            old_hash,
+            old,
+            new,
+        }
     }
 }
 
@@ -127,7 +135,19 @@ impl LocalReplica {
         };
         let key = key.clone();
         let new = Arc::clone(record);
-        self.add_to_batch(batch, op, bucket, [Rewrite { key, old_hash, new }], site);
+        let old = None;
+        self.add_to_batch(
+            batch,
+            op,
+            bucket,
+            [Rewrite {
+                key,
+                old_hash,
+                old,
+                new,
+            }],
+            site,
+        );
         Some(changed)
     }
 
@@ -160,7 +180,15 @@ impl LocalReplica {
             open.waiting.ops.push(op);
         }
         open.waiting.charge.add(JOB_BYTES);
-        for Rewrite { key, old_hash, new } in rewrites {
+        for Rewrite {
+            key,
+            old_hash,
+            old,
+            new,
+        } in rewrites
+        {
+            let old = old.as_ref().map(Option::as_deref);
+            site.field_counts.on_write(&key, old, Some(&new), self.last_commit + 1);
             self.cleared.track_record(&key, &new);
             self.held.hold_written(&key, Some(&new), self.last_commit + 1);
             if let Some(delta) = site.trees.delta_after(&key, Some(old_hash), Some(&new)) {

@@ -31,6 +31,8 @@ pub(crate) enum Current {
 pub(crate) struct Held {
     /// The latest state.
     pub current: Current,
+    /// What the record added to its Merkle tree when it was loaded, if that was cheap to compute.
+    pub loaded_hash: Option<u128>,
     /// Jobs that rely on the entry.
     pub users: u32,
     /// The last commit that wrote the record; 0 if none did since it is held.
@@ -66,6 +68,7 @@ impl HeldRecords {
         let held = self.held.entry(key.clone()).or_default();
         held.users += 1;
         held.current = Current::Known(record.cloned());
+        held.loaded_hash = None;
         held.last_commit = commit;
     }
 

@@ -4,13 +4,15 @@
 mod asker;
 mod backpressure;
 pub(crate) mod batch;
+mod cached_reads;
 pub(crate) mod clears;
 mod commits;
+mod field_counts;
 pub(crate) mod held;
 pub(crate) mod reads;
 pub(crate) mod service;
 mod summaries;
 pub(crate) mod writes;
 
-pub(crate) use asker::Asker;
+pub(crate) use asker::{Asker, is_known};
 pub(crate) use service::LocalReplica;

@@ -19,6 +19,7 @@ use crate::model::read::{AnswerLimit, ReadWant};
 use crate::model::storage::{
     CachedRecords, Direction, Kept, PageSize, Range, ScanPage, StoreError, StoreOp, StoreReply,
 };
+use crate::model::summary::Detail;
 use crate::protocol::message::{ReadAnswer, Refusal};
 use crate::protocol::read_batch::{COPY_BYTES_MAX, CopiesBuilder};
 use crate::site::Site;
@@ -134,6 +135,15 @@ impl ReadJob {
     }
 }
 
+/// The size of the page that a read of a range gets.
+pub(super) fn page_size(records_max: u32, bytes_max: u32) -> PageSize {
+    PageSize {
+        // One step's records plus the key's head. A peer asks for more only through a bug.
+        records_max: records_max.min(STEP_RECORDS_MAX + 1),
+        bytes_max: (bytes_max as usize).min(PAGE_BYTES_MAX),
+    }
+}
+
 impl LocalReplica {
     /// Reads. An answer that needs no waiting is returned, and the caller [passes it on](Asker::answer). Otherwise the
     /// asker is refused, or answered later.
@@ -175,16 +185,13 @@ impl LocalReplica {
             } => {
                 job.above = *above;
                 let range = self.record_range(id, &mut job, range, site);
-                if let Some(detail) = summary {
-                    let scan = summarize(&mut job, range, *records_max, *detail, site);
-                    self.ask_page(id, &mut job, scan, site);
-                } else {
-                    let size = PageSize {
-                        // One step's records plus the key's head. A peer asks for more only through a bug.
-                        records_max: (*records_max).min(STEP_RECORDS_MAX + 1),
-                        bytes_max: (*bytes_max as usize).min(PAGE_BYTES_MAX),
-                    };
-                    self.read_page(id, &mut job, (range, size), site, cache);
+                match summary {
+                    None => self.read_page(id, &mut job, (range, page_size(*records_max, *bytes_max)), site, cache),
+                    Some(Detail::Fields) => self.count_fields(id, &mut job, &range, site, cache),
+                    Some(detail) => {
+                        let scan = summarize(&mut job, range, *records_max, *detail, site);
+                        self.ask_page(id, &mut job, scan, site);
+                    }
                 }
             }
         }
@@ -245,7 +252,11 @@ impl LocalReplica {
     ) {
         let class = site.class_of(range.bucket);
         if let Some(page) = cache.page_at_hand(&range, class, size) {
-            let commit = self.commit_in(&page).filter(|_| !active(Mutant::CachedPageUndurable));
+            let commit = if active(Mutant::CachedPageUndurable) {
+                None
+            } else {
+                self.commit_in(&page)
+            };
             job.add_page(page, site);
             return self.wait_for(id, job, commit);
         }
@@ -330,7 +341,7 @@ impl LocalReplica {
 
     /// The last commit under way among a page's records. Commits of one bucket are answered in order, so waiting for
     /// that one covers the whole page.
-    fn commit_in(&self, page: &ScanPage) -> Option<CommitId> {
+    pub(super) fn commit_in(&self, page: &ScanPage) -> Option<CommitId> {
         let held = page.records.iter().filter_map(|record| self.held.find(&record.0));
         held.filter_map(|held| self.unanswered_commit_of(held)).max()
     }
@@ -366,8 +377,8 @@ impl LocalReplica {
         }
     }
 
-    /// A clear must not be visible before it is durable: reads of what it hides wait for its commit.
-    fn wait_if_unanswered(&mut self, id: JobId, job: &mut ReadJob, commit: CommitId) {
+    /// Makes a read that is beginning wait for a commit, unless that is durable.
+    pub(super) fn wait_if_unanswered(&mut self, id: JobId, job: &mut ReadJob, commit: CommitId) {
         let is_unanswered = self.unanswered.contains(&commit) && !active(Mutant::ReadUndurable);
         self.wait_for(id, job, is_unanswered.then_some(commit));
     }

@@ -14,6 +14,7 @@ use crate::available::replica::Asker;
 use crate::available::replica::backpressure::StampWait;
 use crate::available::replica::clears::{Cleared, above_clear};
 use crate::available::replica::commits::{Commit, shared_kind};
+use crate::available::replica::field_counts::FieldScans;
 use crate::available::replica::held::{CommitId, Current, HeldRecords, JobId};
 use crate::available::replica::reads::ReadJob;
 use crate::available::replica::writes::{
@@ -26,9 +27,9 @@ use crate::base::mutants::{Mutant, active};
 use crate::base::time::{Hlc, Time};
 use crate::cluster::ring::Partitions;
 use crate::model::bucket::{Durability, StorageClass};
-use crate::model::causality::{LwwRecord, Record, Timestamp};
+use crate::model::causality::{LwwRecord, Record, Timestamp, codec};
 use crate::model::key::RecordKey;
-use crate::model::storage::{CachedRecords, Space, StoreError, StoreOp, StoreReply, Uncached, Write};
+use crate::model::storage::{CachedRecords, Kept, Space, StoreError, StoreOp, StoreReply, Uncached, Write};
 use crate::protocol::message::{Attempt, WriteResult};
 use crate::site::backlog::{Account, JOB_BYTES, bytes_of};
 use crate::site::change::{Change, Changed};
@@ -46,6 +47,8 @@ pub(super) enum Awaited {
     Commit(Commit),
     /// A page of the search for a place's highest clock, which a clear needs.
     ClockScan(Place),
+    /// A page of the count of the fields under this head.
+    FieldPage(RecordKey),
 }
 
 #[derive(Debug)]
@@ -76,6 +79,7 @@ pub(crate) struct LocalReplica {
     pub(super) merging: BTreeMap<Place, usize>,
     /// Places whose rebuild brought a record that could not be merged: the old state may remain in memory or on disk.
     pub(super) missed: BTreeSet<Place>,
+    pub(super) field_scans: FieldScans,
 }
 
 impl LocalReplica {
@@ -161,6 +165,7 @@ impl LocalReplica {
             }
             Awaited::Commit(commit) => self.on_committed(commit, &reply, site),
             Awaited::ClockScan(place) => self.on_clock_scan_page(place, reply, site),
+            Awaited::FieldPage(head) => self.on_field_page(&head, token, reply, site),
         }
         self.stamp_waiting(site);
         None
@@ -246,7 +251,13 @@ impl LocalReplica {
         let held = self.held.hold(key);
         if held.users == 1 {
             let class = site.class_of(key.bucket());
-            if let Some(record) = cache.at_hand(key, class) {
+            if let Some(stored) = cache.lend_stored(key, class)
+                && let Some(record) = stored.map_or(Some(None), |stored| codec::decode_kept(stored).map(Some))
+            {
+                held.current = Current::Known(record.map(Arc::new));
+                let is_in_tree = site.trees.group(key.bucket()).is_some();
+                held.loaded_hash = is_in_tree.then(|| site.trees.hash_of(key, stored.map(Kept::Encoded)));
+            } else if let Some(record) = cache.at_hand(key, class) {
                 held.current = Current::Known(record.cloned());
             } else {
                 let token = site.ask_store(StoreOp::Get {
@@ -361,7 +372,11 @@ impl LocalReplica {
                     self.cleared.track_record(&key, record);
                     site.stats.repaired_records += u64::from(is_damaged && job.purpose != Purpose::Stamp);
                     let old = (!is_damaged).then_some(current.as_deref());
-                    deltas.extend(site.trees.delta(&key, old, Some(record)));
+                    deltas.extend(match held.loaded_hash.take() {
+                        Some(hash) => site.trees.delta_after(&key, Some(hash), Some(record)),
+                        None => site.trees.delta(&key, old, Some(record)),
+                    });
+                    site.field_counts.on_write(&key, old, Some(record), commit);
                     held.current = Current::Known(Some(Arc::clone(record)));
                     held.last_commit = commit;
                     let bucket = site.bucket(key.bucket());
@@ -402,6 +417,9 @@ impl LocalReplica {
                 Changed::Removed => {
                     let old = current.as_deref();
                     deltas.extend(site.trees.delta(&key, (!is_damaged).then_some(old), None));
+                    site.field_counts
+                        .on_write(&key, (!is_damaged).then_some(old), None, commit);
+                    held.loaded_hash = None;
                     if let Some(old) = old {
                         site.stamper.record_collected(old);
                     }

@@ -173,6 +173,7 @@ impl LocalReplica {
             if key.is_partition_head() {
                 self.cleared.forget(&key);
             }
+            site.field_counts.on_write(&key, None, None, commit);
             self.held.hold_written(&key, None, commit);
             job.held.push(key.clone());
             let record = None;

@@ -112,7 +112,7 @@ impl Partitions {
             None => self.of_hash(u64::MAX),
             Some((end, hash)) => {
                 let last = self.of_hash(hash);
-                let has_head = self.head((last, bucket)).as_bytes() < &end[..];
+                let has_head = hash > self.first_hash(last) || self.head((last, bucket)).as_bytes() < &end[..];
                 if has_head {
                     last
                 } else {

@@ -111,6 +111,20 @@ impl LwwRecord {
         }
     }
 
+    /// True only if this record differs from `old`, and is their merge. Most writes are such, and need no copy.
+    #[must_use]
+    pub(crate) fn replaces(&self, old: &Self) -> bool {
+        let has_only_registers = |record: &Self| {
+            record.shares.is_empty() && record.marks.as_slice().is_empty() && record.marks.replaced().is_empty()
+        };
+        let is_renewal = || self.expiry > old.expiry && self.timestamp == old.timestamp && self.payload == old.payload;
+        has_only_registers(self)
+            && has_only_registers(old)
+            && self.cleared_at >= old.cleared_at
+            && self.expiry >= old.expiry
+            && (self.timestamp.hlc > old.timestamp.hlc || is_renewal())
+    }
+
     /// All that a new value keeps of the record, or must be stamped above. The old value and the shares are left out.
     #[must_use]
     pub(crate) fn without_payload(&self) -> Self {
@@ -209,9 +223,12 @@ impl LwwRecord {
 
 #[cfg(test)]
 mod tests {
+    use proptest::prelude::*;
+
     use super::*;
     use crate::base::id::ClientRequestId;
     use crate::model::causality::Value;
+    use crate::model::causality::arbitrary::lww_record;
 
     fn timestamp(node: u32) -> Timestamp {
         Timestamp {
@@ -224,6 +241,27 @@ mod tests {
                 },
                 counter: 1,
             },
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn a_record_that_replaces_another_is_their_merge(
+            mut one in lww_record(),
+            mut other in lww_record(),
+            is_plain: bool,
+        ) {
+            if is_plain {
+                one.marks = RequestRecords::new();
+                other.marks = RequestRecords::new();
+            }
+            let mut both = one.clone();
+            both.merge(&other);
+            for new in [&other, &both] {
+                let mut merged = one.clone();
+                merged.merge(new);
+                prop_assert!(!new.replaces(&one) || (merged == *new && merged != one));
+            }
         }
     }
 

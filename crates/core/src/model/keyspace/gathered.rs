@@ -16,7 +16,7 @@ use crate::base::limits::{RECORD_BYTES_EXPECTED, SORT_KEY_BYTES_MAX, STEP_RECORD
 use crate::base::time::{Hlc, Wall};
 use crate::model::bucket::Conflict;
 use crate::model::causality::{LwwRecord, Record};
-use crate::model::key::{FIELD_PREFIX, RecordKey, after_prefix};
+use crate::model::key::{FIELD_PREFIX, RecordKey};
 use crate::model::keyspace::head::{Head, Kind};
 use crate::model::keyspace::{ExpiryChange, KeyKind, Position, Update, Want};
 use crate::model::read::ReadWant;
@@ -149,19 +149,28 @@ pub(crate) fn field_sort_key(field: &[u8]) -> Option<Bytes> {
     Some(Bytes::from(bytes))
 }
 
+/// The head of a key and all its fields.
+#[must_use]
+pub(crate) fn range_of_key(head: &RecordKey) -> Range {
+    let end = Bytes::from([head.as_bytes(), &[FIELD_PREFIX + 1]].concat());
+    Range {
+        bucket: head.bucket(),
+        start: end.slice(..end.len() - 1),
+        end: Some(end),
+    }
+}
+
 /// What to read for a view. A range is read page by page until [`decides`] says that it is enough; at its end the
 /// reader sets [`Gathered::whole`].
 #[must_use]
 pub(crate) fn records_wanted(head: &RecordKey, want: &Want) -> ReadWant {
     let whole_key = |position: &Position, records_max, bytes_max: usize| {
-        let fields = head.with_sort_key(&[FIELD_PREFIX]);
         let first_field = position.first_field.as_deref().and_then(field_sort_key);
         let skipped_to = first_field.map(|sort_key| head.with_sort_key(&sort_key).to_bytes());
-        let range = Range {
-            bucket: head.bucket(),
-            start: position.from.clone().max(skipped_to).unwrap_or_else(|| head.to_bytes()),
-            end: after_prefix(fields.as_bytes()),
-        };
+        let mut range = range_of_key(head);
+        if let Some(start) = position.from.clone().max(skipped_to) {
+            range.start = start;
+        }
         ReadWant::Range {
             range,
             records_max,

@@ -77,13 +77,7 @@ impl Head {
             Kind::Expired | Kind::String(_) => return None,
             Kind::Collection(_) | Kind::NoHead => {}
         }
-        let record = record?.totalled(self.fields_cleared_at);
-        match &record.payload {
-            _ if !record.is_visible(self.wall, self.fields_cleared_at) => None,
-            Payload::Value(value) => Some(value.data.clone()),
-            Payload::Member => Some(Bytes::new()),
-            Payload::HashHead | Payload::SetHead | Payload::Tombstone => None,
-        }
+        field_value(record?, self.fields_cleared_at, self.wall)
     }
 
     /// The key's type; `None` if it is no string and none of the gathered fields shows.
@@ -95,5 +89,27 @@ impl Head {
             Kind::Collection(kind) => first_shown().map(|_| kind),
             Kind::NoHead => first_shown().map(|field| kind_of_field(field)),
         }
+    }
+}
+
+/// The bytes of a field of a hash or a set, if it shows above `cleared_at`. A member has none.
+pub(crate) fn field_value(record: &LwwRecord, cleared_at: Hlc, wall: Wall) -> Option<Bytes> {
+    let record = record.totalled(cleared_at);
+    match &record.payload {
+        _ if !record.is_visible(wall, cleared_at) => None,
+        Payload::Value(value) => Some(value.data.clone()),
+        Payload::Member => Some(Bytes::new()),
+        Payload::HashHead | Payload::SetHead | Payload::Tombstone => None,
+    }
+}
+
+/// The length of a key of this kind, given its head and how many of its fields show. `None` if the key has another
+/// type, or if only a field can tell.
+pub(crate) fn length_of(gathered: &Gathered, kind: KeyKind, fields: u32, wall: Wall) -> Option<u32> {
+    match Head::of(gathered, wall).kind {
+        Kind::Expired => Some(0),
+        Kind::Collection(own) if own == kind => Some(fields),
+        Kind::Collection(_) | Kind::NoHead => (fields == 0).then_some(0),
+        Kind::String(_) => None,
     }
 }

@@ -26,7 +26,8 @@ mod tests;
 pub use chain::Chain;
 pub(crate) use chain::{add_want, may_share};
 pub use gathered::Gathered;
-pub(crate) use gathered::{decides, records_wanted, second_read, want_of};
+pub(crate) use gathered::{decides, range_of_key, records_wanted, second_read, want_of};
+pub(crate) use head::{field_value, length_of};
 pub use listed::fields_cleared_at;
 pub(crate) use update::NextTimestamp;
 pub use update::{Applied, apply};
@@ -64,6 +65,8 @@ pub struct Position {
     first_field: Option<Bytes>,
     /// Most fields of the part, deleted ones included; `None`: as many as one step reads.
     fields_max: Option<u32>,
+    /// The caller only counts the fields, and expects a key of this type.
+    pub(crate) counts: Option<KeyKind>,
 }
 
 impl Position {
@@ -73,6 +76,16 @@ impl Position {
     pub fn with_budget() -> Self {
         Self {
             parts: 16,
+            ..Self::default()
+        }
+    }
+
+    /// The beginning, for a caller that only counts the fields of a key of this type. If a quorum agrees on their
+    /// number, the outcome is a page of keys that has nothing but that count. Otherwise it is the first part.
+    #[must_use]
+    pub fn for_count(kind: KeyKind) -> Self {
+        Self {
+            counts: Some(kind),
             ..Self::default()
         }
     }

@@ -1,18 +1,6 @@
 //! Wire format of a bundle: its items, one after another. The commonest items have short forms, which are read and
 //! written without an allocation of their own. Numbers are LEB128 unless a type is given, which is little-endian.
 //!
-//! ```text
-//! 0 any item:       length, a packet without header fields
-//! 1 read:           op u64, attempt, epoch, bytes max, count, (length, name)*
-//! 2 range read:     op u64, attempt, epoch, bytes max, records max, above, bucket, length, start, length, end
-//! 3 conditional:    digest u128, a read or a range read
-//! 4 not modified:   op u64, attempt
-//! 5 whole answer:   op u64, attempt, records, count, (partition, bucket, clock)*
-//! 6 write:          op u64, attempt, epoch, receiver, token u64, frees space u8, records
-//! 7 write has won:  op u64, attempt
-//!   records:        count, (length, name, length u32, stored form)*
-//! ```
-//!
 //! A conditional read and its short answer have no other form, so alone they travel as a bundle of one.
 
 use std::sync::Arc;
@@ -33,6 +21,16 @@ use crate::protocol::bundle::BUNDLE_ITEMS_MAX;
 use crate::protocol::message::{Message, Read, ReadAnswer, ReadReply, Records, WriteRecords, WriteReply, WriteResult};
 use crate::protocol::wire::{EncodeError, WireError, v1};
 
+// The forms of an item, by its first byte:
+// 0 any item:       length, a packet without header fields
+// 1 read:           op u64, attempt, epoch, bytes max, count, (length, name)*
+// 2 range read:     op u64, attempt, epoch, bytes max, records max, above, bucket, length, start, length, end
+// 3 conditional:    digest u128, a read or a range read
+// 4 not modified:   op u64, attempt
+// 5 whole answer:   op u64, attempt, records, count, (partition, bucket, clock)*
+// 6 write:          op u64, attempt, epoch, receiver, token u64, frees space u8, records
+// 7 write has won:  op u64, attempt
+//   records:        count, (length, name, length u32, stored form)*
 const ANY: u8 = 0;
 const READ: u8 = 1;
 const RANGE_READ: u8 = 2;
@@ -54,7 +52,9 @@ pub(super) fn pack(items: &[Message], pack_any: PackAny) -> Result<Bytes, Encode
     let mut out = Vec::with_capacity(128 * items.len());
     for item in items {
         match item {
-            Message::Read(read) => push_read(read, &mut out),
+            Message::Read(read) if !matches!(read.want, ReadWant::Range { summary: Some(_), .. }) => {
+                push_read(read, &mut out)
+            }
             Message::ConditionalRead(read, digest) => {
                 out.push(CONDITIONAL);
                 out.extend_from_slice(&digest.to_le_bytes());
@@ -107,7 +107,8 @@ fn any(cursor: &mut Cursor<'_>, unpack_any: UnpackAny) -> Result<Message, WireEr
     let packet = v1::Packet::decode(Bytes::copy_from_slice(slice(cursor)?))?;
     match packet.body {
         Some(
-            body @ (v1::Body::ReadReply(_)
+            body @ (v1::Body::Read(_)
+            | v1::Body::ReadReply(_)
             | v1::Body::Write(_)
             | v1::Body::WriteReply(_)
             | v1::Body::Forward(_)
@@ -178,7 +179,7 @@ fn push_read(read: &Read, out: &mut Vec<u8>) {
             summary,
             ..
         } => {
-            debug_assert!(summary.is_none(), "a read of a summary travels alone");
+            debug_assert!(summary.is_none(), "a read of a summary has no short form");
             push_varint(out, (*records_max).into());
             push_varint(out, above.0);
             push_varint(out, range.bucket.0.into());

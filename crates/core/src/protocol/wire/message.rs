@@ -9,15 +9,15 @@ use crate::base::packed;
 use crate::base::time::{Hlc, Wall};
 use crate::cluster::ring::RingEpoch;
 use crate::model::causality::{Dot, Timestamp};
-use crate::model::read::ReadWant;
 use crate::model::storage::{Generation, Range, Space};
-use crate::model::summary::{Detail, Summary};
+use crate::model::summary::Summary;
 use crate::protocol::client_registry;
 use crate::protocol::message::{
     Boot, BootReply, Envelope, Forward, ForwardReply, Generations, Message, Pull, PullReply, Read, ReadAnswer,
     ReadReply, Refusal, Refused, WriteBatch, WriteRecords, WriteReply, WriteResult,
 };
 use crate::protocol::read_batch::{Copies, ReadBatch, ReadBatchReply};
+use crate::protocol::wire::read::{pack_read, unpack_want};
 use crate::protocol::wire::{
     EncodeError, Frame, WireError, anti_entropy, bundle, cluster, command, counted, gossip, handshake, lists, outcome,
     raft, tombstone_gc, v1,
@@ -27,11 +27,6 @@ use crate::protocol::wire::{
 const WRITE_DONE: u32 = 1;
 const WRITE_DISK_FULL: u32 = 2;
 const WRITE_FAILED: u32 = 3;
-
-// Values of `detail_code`, one for each variant of `Detail`. 0 asks for records instead of a summary.
-const DETAIL_NOTHING: u32 = 1;
-const DETAIL_KEYS: u32 = 2;
-const DETAIL_COUNT: u32 = 3;
 
 pub(super) fn pack(envelope: &Envelope) -> Result<v1::Packet, EncodeError> {
     Ok(v1::Packet {
@@ -258,68 +253,6 @@ fn pack_message(message: &Message) -> Result<v1::Body, EncodeError> {
         Message::Cluster(message) => v1::Body::Cluster(Box::new(cluster::pack(message))),
         Message::Consistent(message) => v1::Body::Consistent(packed::to_bytes(1, message)),
         Message::Presence(message) => v1::Body::Presence(packed::to_bytes(1, message)),
-    })
-}
-
-fn pack_read(read: &Read) -> v1::Read {
-    let packed = v1::Read {
-        op: read.op.0,
-        attempt: u32::from(read.attempt),
-        epoch: read.epoch.0,
-        ..v1::Read::default()
-    };
-    match &read.want {
-        ReadWant::Records { keys, bytes_max } => v1::Read {
-            key_list: lists::push_keys(keys),
-            bytes_max: *bytes_max,
-            ..packed
-        },
-        ReadWant::Range {
-            range,
-            records_max,
-            bytes_max,
-            above,
-            summary,
-        } => {
-            let (detail_code, count_at_ms) = match summary {
-                None => (0, 0),
-                Some(Detail::Nothing) => (DETAIL_NOTHING, 0),
-                Some(Detail::Keys) => (DETAIL_KEYS, 0),
-                Some(Detail::Count(wall)) => (DETAIL_COUNT, wall.0),
-            };
-            v1::Read {
-                range: Some(pack_range(range)),
-                records_max: *records_max,
-                bytes_max: *bytes_max,
-                above: above.0,
-                detail_code,
-                count_at_ms,
-                ..packed
-            }
-        }
-    }
-}
-
-fn unpack_want(read: v1::Read) -> Result<ReadWant, WireError> {
-    Ok(match read.range {
-        Some(range) => ReadWant::Range {
-            range: unpack_range(range),
-            records_max: read.records_max,
-            bytes_max: read.bytes_max,
-            above: Hlc(read.above),
-            summary: match read.detail_code {
-                0 => None,
-                DETAIL_NOTHING => Some(Detail::Nothing),
-                DETAIL_KEYS => Some(Detail::Keys),
-                DETAIL_COUNT => Some(Detail::Count(Wall(read.count_at_ms))),
-                _ => return Err(WireError::Malformed),
-            },
-        },
-        None => ReadWant::Records {
-            keys: lists::keys(&read.key_list)?,
-            // A node of an older version sends no limit.
-            bytes_max: if read.bytes_max == 0 { u32::MAX } else { read.bytes_max },
-        },
     })
 }
 

@@ -25,6 +25,7 @@ mod lists;
 mod message;
 mod outcome;
 mod raft;
+mod read;
 #[cfg(test)]
 mod relay_tests;
 #[cfg(test)]

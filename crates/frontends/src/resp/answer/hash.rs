@@ -66,6 +66,7 @@ impl AllFields {
     pub(crate) fn start(scope: Scope, key: Bytes, kind: Option<KeyKind>, fields: Fields) -> (Command, Answer) {
         let position = match &fields {
             Fields::Scanned(scan) => scan.first_part(),
+            Fields::Counted(_) if let Some(kind) = kind => Position::for_count(kind),
             Fields::Shown(..) | Fields::Counted(_) | Fields::Measured(_) | Fields::Encoded(_) | Fields::AtRandom(_) => {
                 Position::default()
             }

@@ -244,6 +244,11 @@ impl Answer {
             Outcome::View(view, _) => self.on_view(*view, cx),
             Outcome::Keys(page) => match self {
                 Self::Walk(walk) => walk.on(*page, cx),
+                // The replicas have agreed on the length of a hash or a set.
+                Self::AllFields(_) => {
+                    cx.reply.integer(page.counted as i64);
+                    Ok(Next::Done)
+                }
                 other => Err(misfit(&other)),
             },
             Outcome::Listed(_)

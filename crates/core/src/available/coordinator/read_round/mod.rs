@@ -5,10 +5,10 @@
 //! ask the replicas ──r counted──▶ (strict: too few replicas hold it ──write back──▶) ready ──all answered──▶ repair
 //! ```
 //!
-//! [Spare](super::replica_choice) replicas are asked only if others fail or lag. A ring change, or memory found for long
-//! replies, restarts the round.
+//! [Spares](super::replica_choice) are asked if others fail or lag. A new ring or room for long replies restarts it.
 
 mod read_repair;
+mod write_back;
 
 use std::sync::Arc;
 
@@ -17,6 +17,7 @@ use smallvec::SmallVec;
 use crate::available::coordinator::lifecycle::Meta;
 use crate::available::coordinator::long_answers::LongAnswers;
 use crate::available::coordinator::merged::{Merged, ReadPlaces, holds};
+use crate::available::coordinator::read_round::write_back::WriteBack;
 use crate::available::coordinator::replica_choice::{Breadth, Spares, take_spares};
 use crate::available::coordinator::ring_mismatch::{OtherRing, never_comes};
 use crate::base::id::{Epoch, NodeId};
@@ -25,10 +26,10 @@ use crate::cluster::ring::Partitions;
 use crate::model::causality::Record;
 use crate::model::key::RecordKey;
 use crate::model::outcome::{Answered, Cause};
-use crate::model::quorum::{DcId, Need, QuorumSize, Replica, Replicas, Tally, Verdict};
+use crate::model::quorum::{DcId, QuorumSize, Replicas, Tally, Verdict};
 use crate::model::read::ReadWant;
 use crate::model::storage::Space;
-use crate::protocol::message::{Attempt, ReadAnswer, Records, Refusal, WriteResult};
+use crate::protocol::message::{Attempt, ReadAnswer, Records, Refusal};
 use crate::site::Site;
 use crate::site::backlog::{Account, Charge, JOB_BYTES, bytes_of};
 use crate::site::event::Event;
@@ -41,15 +42,6 @@ pub(crate) enum RoundState {
     Ready,
     /// The read has failed.
     Failed(Cause),
-}
-
-/// The records that a strict read must bring to enough replicas before it answers, so that no later read misses them.
-#[derive(Debug)]
-struct WriteBack {
-    /// How many answers had come when the write-back began. Only those are shown to the client.
-    answers: usize,
-    records: Records,
-    holders: Tally,
 }
 
 #[derive(Debug)]
@@ -187,8 +179,7 @@ impl ReadRound {
             }
         }
         let breadth = self.sources.breadth;
-        let rotation = usize::from(self.attempt.number);
-        self.spares = take_spares(&mut reachable, &self.tally, breadth, (self.meta, rotation), site);
+        self.spares = take_spares(&mut reachable, &self.tally, breadth, self.meta, site);
         let ask: SmallVec<[NodeId; 3]> = reachable.iter().map(|replica| replica.node).collect();
         match breadth {
             Breadth::Quorum => site.ask_reads_conditionally(&ask, self.attempt, &self.want),
@@ -368,6 +359,29 @@ impl ReadRound {
         self.merge(&self.answers[..shown])
     }
 
+    /// As [`Self::merged`], for a caller that asks once. If only one answer has come and no other will, there is
+    /// nothing to repair, and its records are not copied.
+    #[must_use]
+    pub(crate) fn take_merged(&mut self) -> Merged {
+        if self.write_back.is_none()
+            && self.is_complete()
+            && let [(_, only)] = &mut self.answers[..]
+            && only.is_plain()
+            && only.complete_up_to.is_none()
+        {
+            let mut cleared = std::mem::take(&mut only.cleared);
+            cleared.sort_unstable();
+            return Merged {
+                partitions: self.partitions,
+                records: std::mem::take(&mut only.records),
+                complete_up_to: None,
+                highest: only.highest,
+                cleared,
+            };
+        }
+        self.merged()
+    }
+
     fn merge(&self, answers: &[(NodeId, ReadAnswer)]) -> Merged {
         let is_range = matches!(self.want, ReadWant::Range { .. });
         Merged::of(answers, self.partitions, |node| {
@@ -477,6 +491,8 @@ impl ReadRound {
         if !answer.damaged.is_empty() {
             self.call_for_repair(site);
         }
+        // Most rounds get one answer, and then "not modified".
+        self.answers.reserve_exact(1);
         self.answers.push((from, answer));
         self.add_unmodified(site);
     }
@@ -532,74 +548,6 @@ impl ReadRound {
             }
             _ => self.on_failed(from, site),
         }
-    }
-
-    fn on_written_back(&mut self, from: NodeId, result: &WriteResult) {
-        if let Some(back) = &mut self.write_back {
-            match result {
-                WriteResult::Done { .. } => back.holders.count(from),
-                WriteResult::DiskFull | WriteResult::Failed => back.holders.fail(from),
-            }
-        }
-    }
-
-    /// A tally of the replicas that hold a record: N−R+1 of them intersect every later read, among both the old and the
-    /// new replicas while a partition moves.
-    fn holders(&self, local: DcId) -> Tally {
-        let r = |side: &[Replica]| self.r.need_or_all(side, local).count();
-        let need = |side: &[Replica]| Need::Any((side.len() as u8 + 1).saturating_sub(r(side)).max(1));
-        if active(Mutant::WriteBackOneSide) {
-            return Tally::new(&self.replicas, need(&self.replicas));
-        }
-        Tally::of_sides(&self.replicas, need)
-    }
-
-    /// At least N−R+1 replicas must hold what a strict read returns, and the tombstones and clears (FLUSHDB) that hide
-    /// the rest.
-    fn start_write_back(&mut self, site: &mut Site) {
-        let merged = self.merged();
-        let clears = self.clears();
-        let nobody = self.holders(site.routing.own_dc());
-        let is_short = |record: &(RecordKey, Arc<Record>)| {
-            let mut holders = nobody.clone();
-            let held = self.answers.iter().filter(|(_, answer)| self.holds(answer, record));
-            held.for_each(|(node, _)| holders.count(*node));
-            holders.verdict() != Verdict::Reached
-        };
-        let short: Records = merged
-            .records
-            .into_iter()
-            .filter(|record| !record.0.is_partition_head())
-            .chain(clears)
-            .filter(is_short)
-            .collect();
-        if short.is_empty() {
-            self.write_back = Some(Box::new(WriteBack {
-                answers: self.answers.len(),
-                records: short,
-                holders: Tally::new(&self.replicas, Need::Any(0)),
-            }));
-            return;
-        }
-        let mut tally = nobody;
-        let mut to: SmallVec<[NodeId; 3]> = SmallVec::new();
-        for replica in self.replicas.writers() {
-            let answer = self.answers.iter().find(|answer| answer.0 == replica.node);
-            if answer.is_some_and(|answer| short.iter().all(|record| self.holds(&answer.1, record))) {
-                tally.count(replica.node);
-            } else if site.is_reachable(replica.node) {
-                to.push(replica.node);
-            } else {
-                tally.fail(replica.node);
-            }
-        }
-        site.stats.write_backs += 1;
-        site.ask_merge(&to, Some(self.attempt), short.clone(), Space::NotNeeded);
-        self.write_back = Some(Box::new(WriteBack {
-            answers: self.answers.len(),
-            records: short,
-            holders: tally,
-        }));
     }
 
     /// The read fails as soon as too few can answer. Replicas that still may are counted, as for a put that is refused

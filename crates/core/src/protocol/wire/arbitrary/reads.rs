@@ -13,7 +13,12 @@ use crate::protocol::wire::arbitrary::{range, records};
 
 pub(super) fn read_want() -> impl Strategy<Value = ReadWant> {
     let count = any::<u64>().prop_map(|ms| Detail::Count(Wall(ms)));
-    let detail = prop::option::of(prop_oneof![Just(Detail::Nothing), Just(Detail::Keys), count]);
+    let detail = prop::option::of(prop_oneof![
+        Just(Detail::Nothing),
+        Just(Detail::Keys),
+        Just(Detail::Fields),
+        count
+    ]);
     prop_oneof![
         (prop::collection::vec(record_key(), 0..4), 1..=u32::MAX)
             .prop_map(|(keys, bytes_max)| ReadWant::Records { keys, bytes_max }),

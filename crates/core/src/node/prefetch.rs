@@ -1,0 +1,74 @@
+//! Prefetching: the store is told which records the reads and writes of a burst will need. It finds many together
+//! faster than one by one, in memory and on the disk.
+
+use crate::model::key::RecordKey;
+use crate::model::read::ReadWant;
+use crate::model::storage::CachedRecords;
+use crate::node::Node;
+use crate::protocol::message::Message;
+use crate::site::local::Local;
+
+/// So many records of each read or write are prefetched. More would push one another out of the processor's cache.
+const RECORDS_EACH_MAX: usize = 4;
+
+#[derive(Default)]
+struct Needed {
+    records: Vec<RecordKey>,
+    /// The heads of keys whose first page is read.
+    pages: Vec<RecordKey>,
+}
+
+impl Needed {
+    fn add<'a>(&mut self, keys: impl Iterator<Item = &'a RecordKey>) {
+        self.records.extend(keys.take(RECORDS_EACH_MAX).cloned());
+    }
+
+    fn add_read(&mut self, want: &ReadWant) {
+        match want {
+            ReadWant::Records { keys, .. } => self.add(keys.iter()),
+            ReadWant::Range { range, .. } => self.pages.extend(RecordKey::from_bytes(&range.start)),
+        }
+    }
+
+    fn tell(&self, cache: &dyn CachedRecords) {
+        if self.records.len() > 1 {
+            cache.look_ahead(&self.records);
+        }
+        if self.pages.len() > 1 {
+            cache.look_ahead_to_pages(&self.pages);
+        }
+    }
+}
+
+impl Node {
+    /// Prefetches for what this node's operations have just asked of the local replica.
+    pub(super) fn prefetch_for_operations(&self, cache: &dyn CachedRecords) {
+        if self.site.local.len() < 2 {
+            return;
+        }
+        let mut needed = Needed::default();
+        for local in &self.site.local {
+            match local {
+                Local::Read(_, want) | Local::ReadAndCompare(_, want, _) => needed.add_read(want),
+                Local::Change(_, changes, ..) => needed.add(changes.iter().map(|(key, _)| key)),
+                _ => {}
+            }
+        }
+        needed.tell(cache);
+    }
+}
+
+/// Prefetches for the items of a bundle.
+pub(super) fn prefetch_for(items: &[Message], cache: &dyn CachedRecords) {
+    let mut needed = Needed::default();
+    for item in items {
+        match item {
+            Message::Read(read) | Message::ConditionalRead(read, _) => needed.add_read(&read.want),
+            Message::Write(write) | Message::RelayWrite(write) | Message::RelayedWrite(_, write) => {
+                needed.add(write.records.iter().map(|(key, _)| key));
+            }
+            _ => {}
+        }
+    }
+    needed.tell(cache);
+}
