@@ -115,6 +115,8 @@ torc_txn::planted_bugs! {
     BackBeforeOwnForwards: Scenario("late_primaries::a_primary_returns_before_its_forwards_arrive"),
     /// A primary replica that stands aside runs the updates of peers that have not heard of that.
     AsideRunsForwarded: Scenario("late_primaries::a_primary_is_late_for_a_while"),
+    /// An `APPEND` that a busy primary replica has refused is tried at the next replica.
+    BusyPrimaryPassed: Scenario("late_primaries::a_primary_is_too_busy_for_some_appends"),
     /// A read never asks its spare replicas, although one that it has asked stays silent.
     SparesUnasked: Scenario("batches::a_replica_hears_no_reads"),
     /// A Merkle leaf is not updated when a record becomes a tombstone.

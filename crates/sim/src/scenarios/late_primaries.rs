@@ -1,4 +1,5 @@
-//! A primary replica whose messages are late steps aside, and comes back once they are not.
+//! A primary replica whose messages are late steps aside, and comes back once they are not. One that is merely
+//! busy stays the primary.
 
 use bytes::Bytes;
 use torc_core::base::id::BucketId;
@@ -45,6 +46,32 @@ pub(crate) fn a_primary_is_late_for_a_while(seed: u64) {
     }
     lengths.extend(append_for_ms(&mut fixture, 12_000));
     assert_is_back_and_has_lost_nothing(&mut fixture, primary, lengths);
+}
+
+/// The primary has room for one forwarded command, and refuses the others. No two may get the same length.
+pub(crate) fn a_primary_is_too_busy_for_some_appends(seed: u64) {
+    let bucket = Bucket::available(BucketId(1), BUCKET, Conflict::Lww);
+    let mut fixture = Fixture::with_setup(seed, NODES, bucket, |setup| setup.backlog_bytes_max = 1);
+    fixture.is_strict = false;
+    let last = fixture.world.index_of(fixture.part().replicas[2]);
+    let mut lengths = Vec::new();
+    for _ in 0..10 {
+        let requests = [(); 4].map(|()| fixture.world.request(last, to_append(&fixture)).expect("the host runs"));
+        fixture.until(|fixture| requests.iter().all(|request| fixture.outcomes.contains_key(request)));
+        let outcomes = requests.iter().map(|request| &fixture.outcomes[request]);
+        lengths.extend(
+            outcomes
+                .filter(|outcome| !matches!(outcome, Outcome::Failed(_)))
+                .map(length_in),
+        );
+        fixture.pass_ms(200);
+    }
+    assert!(
+        (10..40).contains(&lengths.len()),
+        "some are refused, but not all: {lengths:?}"
+    );
+    lengths.sort_unstable();
+    assert!(lengths.windows(2).all(|pair| pair[0] < pair[1]), "{lengths:?}");
 }
 
 /// The primary finds itself late while an append reads. The successor gets one before the first has written.

@@ -131,6 +131,7 @@ const SCENARIOS: &[(&str, Scenario)] = named![
     joins::a_join_is_lost_and_the_leader_dies,
     joins::two_nodes_are_proposed_for_one_id,
     late_primaries::a_primary_is_late_for_a_while,
+    late_primaries::a_primary_is_too_busy_for_some_appends,
     late_primaries::a_primary_returns_before_its_forwards_arrive,
     late_primaries::a_primary_steps_aside_during_an_update,
     late_primaries::all_nodes_are_late_for_a_while,

@@ -139,6 +139,12 @@ impl Forwarding {
                 self.other_ring.record(from, self.meta, site);
                 self.plan_anew(site)
             }
+            // A busy primary replica still runs other updates of the key, and a second replica would lose one of them.
+            Event::Refused(from, _, Refusal::Busy) if from == at && needs_one_replica(&self.command) => {
+                wait.end(site);
+                self.refusals.push(Refusal::Busy);
+                self.fail_refused(site)
+            }
             Event::Refused(from, _, reason) if from == at => {
                 if !self.asks_fallback {
                     self.refusals.push(reason);
@@ -329,6 +335,11 @@ fn is_answer_to(command: &Command, outcome: &Outcome) -> bool {
         Outcome::Updated(..) => matches!(command, Command::Update(_)),
         _ => false,
     }
+}
+
+fn needs_one_replica(command: &Command) -> bool {
+    matches!(command, Command::Update(update) if update.update.needs_one_replica())
+        && !active(Mutant::BusyPrimaryPassed)
 }
 
 /// True if nothing was done for lack of a resource that another node may have.
