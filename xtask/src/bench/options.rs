@@ -239,7 +239,14 @@ pub enum Case {
     Putitem,
     ThreeGet,
     ThreeSet,
+    ThreeExpire,
+    ThreeHgetall,
+    ThreeHset,
+    ThreeMergeIncr,
     ThreeStrongSet,
+    SixGet,
+    SixSet,
+    SixHset,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -252,7 +259,10 @@ pub enum CeilingsUse {
 
 impl Case {
     pub fn writes(self) -> bool {
-        !matches!(self, Self::Get | Self::StrongGet | Self::Getitem | Self::ThreeGet)
+        !matches!(
+            self,
+            Self::Get | Self::StrongGet | Self::Getitem | Self::ThreeGet | Self::ThreeHgetall | Self::SixGet
+        )
     }
 }
 

@@ -10,6 +10,7 @@ use anyhow::{Context, anyhow, bail};
 use clap::ValueEnum;
 
 use super::figures::Figures;
+use super::load::Setup;
 use crate::bench::options::Case;
 
 pub const FILE: &str = "xtask/count-ceilings.txt";
@@ -26,17 +27,30 @@ struct Margin {
 }
 
 /// In the order of [`Figures::NAMES`]. Each is a few times the spread between runs of one build on a busy machine:
-/// under 1 % for instructions, allocations and bytes, and up to 5 % for misses.
-const MARGINS: [Margin; 4] = [
+/// under 1 % for instructions, allocations and logged bytes, and up to 6 % for misses and for what peers send and
+/// commit.
+const MARGINS: [Margin; Figures::NAMES.len()] = [
     Margin { share: 0.02, more: 0.0 },
     Margin { share: 0.15, more: 2.0 },
     Margin { share: 0.03, more: 0.3 },
     Margin { share: 0.03, more: 1.0 },
+    Margin {
+        share: 0.15,
+        more: 0.02,
+    },
+    Margin { share: 0.15, more: 5.0 },
+    Margin {
+        share: 0.15,
+        more: 0.02,
+    },
 ];
 
-/// For each case, in the order of [`Figures::NAMES`]. Those of three nodes are for all three together.
+/// The least share for cases of several nodes, whose instructions and allocations spread by 2 %.
+const SEVERAL_NODES_SHARE_MIN: f64 = 0.05;
+
+/// For each case, in the order of [`Figures::NAMES`]. Those of several nodes are for all together.
 #[derive(Debug, Default, PartialEq)]
-pub struct Ceilings(BTreeMap<Case, [f64; 4]>);
+pub struct Ceilings(BTreeMap<Case, [f64; Figures::NAMES.len()]>);
 
 impl Ceilings {
     pub fn parse(text: &str) -> anyhow::Result<Self> {
@@ -58,7 +72,7 @@ impl Ceilings {
         let numbers = numbers.and_then(|numbers| numbers.try_into().ok());
         if self
             .0
-            .insert(case, numbers.context("a case has four numbers")?)
+            .insert(case, numbers.context("a case has seven numbers")?)
             .is_some()
         {
             bail!("`{case}` has two lines");
@@ -76,16 +90,22 @@ impl Ceilings {
         text.extend(Figures::NAMES.map(|name| format!("{name:>14}")));
         for (case, [instructions, rest @ ..]) in &self.0 {
             let _ = write!(text, "\n{:18}{instructions:14.0}", case.to_string());
-            text.extend(rest.map(|ceiling| format!("{ceiling:14.1}")));
+            text.extend(rest.map(|ceiling| format!("{ceiling:14.2}")));
         }
         text + "\n"
     }
 
     /// Puts a case's ceilings a margin above these counts.
     pub fn record(&mut self, case: Case, counts: &Figures) -> anyhow::Result<()> {
-        let mut ceilings = [0.0; 4];
+        let share_min = if Setup::of(case).nodes > 1 {
+            SEVERAL_NODES_SHARE_MIN
+        } else {
+            0.0
+        };
+        let mut ceilings = [0.0; Figures::NAMES.len()];
         for ((ceiling, count), margin) in ceilings.iter_mut().zip(counts.values()).zip(MARGINS) {
-            *ceiling = count.context("a ceiling needs its count")? * (1.0 + margin.share) + margin.more;
+            let share = margin.share.max(share_min);
+            *ceiling = count.context("a ceiling needs its count")? * (1.0 + share) + margin.more;
         }
         self.0.insert(case, ceilings);
         Ok(())
@@ -101,10 +121,10 @@ impl Ceilings {
             let Some(count) = counts.values()[at] else { continue };
             let ceiling = ceilings[at];
             if count > ceiling {
-                complaints.push(format!("{case}: {count:.1} {name}, above the ceiling of {ceiling}"));
+                complaints.push(format!("{case}: {count:.2} {name}, above the ceiling of {ceiling}"));
             } else if count < ceiling / 2.0 - MARGINS[at].more {
                 complaints.push(format!(
-                    "{case}: {count:.1} {name}, under half the ceiling of {ceiling}"
+                    "{case}: {count:.2} {name}, under half the ceiling of {ceiling}"
                 ));
             }
         }
@@ -137,6 +157,9 @@ mod tests {
         data_misses: Some(80.0),
         allocations: 3.0,
         logged_bytes: 176.0,
+        messages: 0.0,
+        peer_bytes: 0.0,
+        commits: 0.02,
     };
 
     fn set_with(change: fn(&mut Figures)) -> Figures {
@@ -147,21 +170,21 @@ mod tests {
 
     #[test]
     fn a_complaint_names_case_count_and_ceiling() -> anyhow::Result<()> {
-        let ceilings = Ceilings::parse("# a comment\n\nset 16000 90 3.5 180\n")?;
+        let ceilings = Ceilings::parse("# a comment\n\nset 16000 90 3.5 180 0 0 0.03\n")?;
         let complaints = |change| ceilings.complaints(Case::Set, &set_with(change)).join("; ");
         assert_eq!(complaints(|_| ()), "");
         assert_eq!(complaints(|counts| counts.data_misses = None), "");
         assert_eq!(
             complaints(|counts| (counts.instructions, counts.allocations) = (16_001.0, 4.0)),
-            "set: 16001.0 instructions, above the ceiling of 16000; set: 4.0 allocations, above the ceiling of 3.5"
+            "set: 16001.00 instructions, above the ceiling of 16000; set: 4.00 allocations, above the ceiling of 3.5"
         );
         assert_eq!(
             complaints(|counts| counts.data_misses = Some(91.0)),
-            "set: 91.0 data misses, above the ceiling of 90"
+            "set: 91.00 data misses, above the ceiling of 90"
         );
         assert_eq!(
             complaints(|counts| counts.logged_bytes = 80.0),
-            "set: 80.0 bytes logged, under half the ceiling of 180"
+            "set: 80.00 bytes logged, under half the ceiling of 180"
         );
         assert_eq!(ceilings.complaints(Case::Get, &SET), ["get has no ceilings"]);
         Ok(())
@@ -173,11 +196,11 @@ mod tests {
             counts.allocations = 0.0;
             counts.logged_bytes = 0.0;
         });
-        let mut ceilings = Ceilings::parse("hset 1 2 3 4\nset 1 1 1 1")?;
+        let mut ceilings = Ceilings::parse("hset 1 2 3 4 5 6 7\nset 1 1 1 1 1 1 1")?;
         ceilings.record(Case::Get, &get)?;
         ceilings.record(Case::Set, &SET)?;
         let read = Ceilings::parse(&ceilings.text())?;
-        assert_eq!(read.0[&Case::Hset], [1.0, 2.0, 3.0, 4.0]);
+        assert_eq!(read.0[&Case::Hset], [1.0, 2.0, 3.0, 4.0, 5.0, 6.0, 7.0]);
         assert!(read.complaints(Case::Get, &get).is_empty() && read.complaints(Case::Set, &SET).is_empty());
         let slower = set_with(|counts| counts.instructions *= 1.1);
         assert_eq!(read.complaints(Case::Set, &slower).len(), 1);
@@ -187,13 +210,13 @@ mod tests {
     #[test]
     fn a_bad_line_is_refused_with_its_number() {
         for line in [
-            "sat 1 2 3 4",
-            "set 1 2 3",
-            "set 1 2 3 4 5",
-            "set 1 2 3 NaN",
-            "get 1 2 3 4",
+            "sat 1 2 3 4 5 6 7",
+            "set 1 2 3 4 5 6",
+            "set 1 2 3 4 5 6 7 8",
+            "set 1 2 3 4 5 6 NaN",
+            "get 1 2 3 4 5 6 7",
         ] {
-            let error = Ceilings::parse(&format!("get 1 2 3 4\n{line}")).expect_err(line);
+            let error = Ceilings::parse(&format!("get 1 2 3 4 5 6 7\n{line}")).expect_err(line);
             assert_eq!(error.to_string(), format!("{FILE}:2"));
         }
     }

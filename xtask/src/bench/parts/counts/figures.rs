@@ -10,18 +10,34 @@ pub struct Figures {
     pub data_misses: Option<f64>,
     pub allocations: f64,
     pub logged_bytes: f64,
+    /// What the node has sent to its peers.
+    pub messages: f64,
+    pub peer_bytes: f64,
+    /// Commits of available buckets.
+    pub commits: f64,
 }
 
 impl Figures {
-    pub const NAMES: [&str; 4] = ["instructions", "data misses", "allocations", "bytes logged"];
+    pub const NAMES: [&str; 7] = [
+        "instructions",
+        "data misses",
+        "allocations",
+        "bytes logged",
+        "messages",
+        "peer bytes",
+        "commits",
+    ];
 
     /// In the order of [`Self::NAMES`].
-    pub fn values(&self) -> [Option<f64>; 4] {
+    pub fn values(&self) -> [Option<f64>; Self::NAMES.len()] {
         [
             Some(self.instructions),
             self.data_misses,
             Some(self.allocations),
             Some(self.logged_bytes),
+            Some(self.messages),
+            Some(self.peer_bytes),
+            Some(self.commits),
         ]
     }
 
@@ -31,6 +47,9 @@ impl Figures {
             data_misses: all.iter().map(|figures| figures.data_misses).sum(),
             allocations: all.iter().map(|figures| figures.allocations).sum(),
             logged_bytes: all.iter().map(|figures| figures.logged_bytes).sum(),
+            messages: all.iter().map(|figures| figures.messages).sum(),
+            peer_bytes: all.iter().map(|figures| figures.peer_bytes).sum(),
+            commits: all.iter().map(|figures| figures.commits).sum(),
         }
     }
 }

@@ -60,6 +60,10 @@ impl Setup {
             Case::StrongZadd => (1, Mode::Consistent, Data::OneSortedSet),
             Case::Getitem | Case::Putitem => (1, Mode::Consistent, Data::Items),
             Case::ThreeGet | Case::ThreeSet => (3, Mode::Available, Data::Strings),
+            Case::ThreeExpire | Case::ThreeHgetall | Case::ThreeHset => (3, Mode::Available, Data::ManyHashes),
+            Case::ThreeMergeIncr => (3, Mode::Available, Data::MergingCounters),
+            Case::SixGet | Case::SixSet => (6, Mode::Available, Data::Strings),
+            Case::SixHset => (6, Mode::Available, Data::ManyHashes),
             Case::ThreeStrongSet => (3, Mode::Consistent, Data::Strings),
         };
         Self { nodes, mode, data }
@@ -161,6 +165,19 @@ impl Load {
         batches
     }
 
+    /// Batches that read each hash whole, so that the cache knows all its fields.
+    pub fn warming(&self) -> Vec<RequestBatch> {
+        let numbers = Vec::from_iter(0..self.keys);
+        let batch_of = |numbers: &[u64]| {
+            let mut batch = RequestBatch::default();
+            numbers
+                .iter()
+                .for_each(|&number| batch.add_command(&["HGETALL", &self.name(number)]));
+            batch
+        };
+        numbers.chunks(FILL_KEYS).map(batch_of).collect()
+    }
+
     /// What one connection sends in a round.
     pub fn pipeline(&mut self, case: Case) -> RequestBatch {
         let mut batch = RequestBatch {
@@ -169,7 +186,11 @@ impl Load {
         };
         for _ in 0..self.data.pipeline() {
             let number = self.draw.below(self.keys);
-            if case.writes() {
+            if case == Case::ThreeExpire {
+                batch.add_command(&["EXPIRE", &self.name(number), "86400"]);
+            } else if case == Case::ThreeHgetall {
+                batch.add_command(&["HGETALL", &self.name(number)]);
+            } else if case.writes() {
                 self.write(number, &mut batch);
             } else if self.protocol == Protocol::Dynamodb {
                 batch.add(&self.item_reads.get_item(number));

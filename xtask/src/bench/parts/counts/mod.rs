@@ -1,5 +1,6 @@
 //! What one operation takes in user space, counted by valgrind's callgrind: instructions, misses of a simulated cache,
-//! allocations and logged bytes. Unlike times, these hardly depend on what else the machine does.
+//! allocations and logged bytes; and its messages, their bytes and its commits, from the nodes' metrics. Unlike times,
+//! these hardly depend on what else the machine does.
 //!
 //! Each kind of data gets fresh servers, so that a case has the same counts whichever others are chosen.
 
@@ -142,9 +143,10 @@ impl Counts {
         let _ = writeln!(
             text,
             "\n## Counts for one operation\n\n{}. User space under callgrind, without flushes and compactions. Misses \
-             are of a simulated cache of 1 MiB. Cells with a slash give Torc/Valkey. Three nodes are added up, \
+             are of a simulated cache of 1 MiB. Cells with a slash give Torc/Valkey. Several nodes are added up, \
              beginning with the coordinator or the leader.\n\n\
-             | case | instructions | ratio | data misses | allocations | bytes logged |\n|---|--:|--:|--:|--:|--:|",
+             | case | instructions | ratio | data misses | allocations | bytes logged | messages | peer bytes | \
+             commits |\n|---|--:|--:|--:|--:|--:|--:|--:|--:|",
             self.versions.join(", ")
         );
         for row in &self.rows {
@@ -188,11 +190,14 @@ impl Row {
             None => (instructions(&self.nodes), String::new()),
         };
         format!(
-            "| {} | {instructions} | {ratio} | {} | {} | {} |",
+            "| {} | {instructions} | {ratio} | {} | {} | {} | {:.2} | {} | {:.2} |",
             self.case,
             cell(|side| side.data_misses.map(|misses| format!("{misses:.1}"))),
             cell(|side| Some(format!("{:.1}", side.allocations))),
             cell(|side| Some(grouped(side.logged_bytes))),
+            torc.messages,
+            grouped(torc.peer_bytes),
+            torc.commits,
         )
     }
 }
@@ -208,20 +213,27 @@ mod tests {
             data_misses: Some(1.5),
             allocations: 2.0,
             logged_bytes: 100.0,
+            messages: 0.25,
+            peer_bytes: 50.0,
+            commits: 0.5,
         };
         let row = Row {
             case: Case::ThreeSet,
             nodes: [4_000.0, 2_000.0, 2_100.0].map(node).into(),
             valkey: None,
         };
-        let line = "| three-set | 4,000 + 2,000 + 2,100 = 8,100 |  | 4.5 | 6.0 | 300 |";
+        let line = "| three-set | 4,000 + 2,000 + 2,100 = 8,100 |  | 4.5 | 6.0 | 300 | 0.75 | 150 | 1.50 |";
         assert_eq!(row.markdown(), line);
         let counts = Counts {
             versions: Vec::new(),
             rows: vec![row],
         };
-        counts.check(&Ceilings::parse("three-set 8100 5 6 300")?)?;
-        assert!(counts.check(&Ceilings::parse("three-set 8099 5 6 300")?).is_err());
+        counts.check(&Ceilings::parse("three-set 8100 5 6 300 1 150 2")?)?;
+        assert!(
+            counts
+                .check(&Ceilings::parse("three-set 8099 5 6 300 1 150 2")?)
+                .is_err()
+        );
         Ok(())
     }
 }

@@ -1,4 +1,4 @@
-//! What is counted: one Valkey, or one or three nodes of Torc, on one held clock.
+//! What is counted: one Valkey, or one, three or six nodes of Torc, on one held clock.
 //!
 //! Load comes in rounds. The servers are stopped while a round is sent, and several nodes then run in turn. So each
 //! finds the same requests and messages waiting in every run, whatever else the machine does.
@@ -36,6 +36,14 @@ const APPLY_TIME: Duration = Duration::from_millis(60);
 const TIMERS_TIME: Duration = Duration::from_secs(5);
 /// So many steps of `APPLY_TIME` pass after a fill, in which leaders move to their preferred nodes.
 const SETTLING_STEPS: usize = 50;
+/// A node's messages, their bytes, and its commits. A node without peers lacks the first two.
+const TRAFFIC_METRICS: [&str; 3] = [
+    "torc_peer_messages_total",
+    "torc_peer_bytes_total",
+    "torc_commits_total",
+];
+/// While metrics are awaited, the held clock is moved on after each such pause.
+const SCRAPE_PAUSE: Duration = Duration::from_millis(100);
 /// The consistent bucket of a new cluster.
 const CONSISTENT_BUCKET: &str = "strong";
 
@@ -136,8 +144,30 @@ impl<'a> Subject<'a> {
             create_table(&client, &self.nodes[0].address(DYNAMODB_PORT))?;
         }
         // No group could finish its founding on a held clock.
-        self.leader()?;
+        if self.nodes.len() > 3 {
+            self.await_groups(&client)?;
+        } else {
+            self.leader()?;
+        }
         self.fill()
+    }
+
+    /// Waits until every node says that all groups serve, whether it is their member or not.
+    fn await_groups(&self, client: &Client) -> anyhow::Result<()> {
+        for node in &self.nodes {
+            let url = format!("http://{}/v1/status", node.address(HTTP_PORT));
+            retry_for(WAIT_TIME_MAX, || {
+                let status = client.json("GET", &url, None)?;
+                let groups = status["groups"].as_array().context("the status has no groups")?;
+                let serves = |group: &serde_json::Value| group["state"] == "serving";
+                ensure!(
+                    !groups.is_empty() && groups.iter().all(serves),
+                    "not all groups serve: {groups:?}"
+                );
+                Ok(())
+            })?;
+        }
+        Ok(())
     }
 
     /// The place in `nodes` of the consistent bucket's leader, once all of them agree on it.
@@ -152,11 +182,9 @@ impl<'a> Subject<'a> {
     }
 
     fn fill(&mut self) -> anyhow::Result<()> {
-        let mut callers = [self.connect()?];
-        for batch in self.load(0).fill() {
-            self.send(&mut callers, std::slice::from_ref(&batch))?;
-            self.resume()?;
-            callers[0].receive(&batch)?;
+        self.run_uncounted(&self.nodes[0].address(self.client_port()), &self.load(0).fill())?;
+        if self.setup.data == Data::ManyHashes && self.nodes.len() > 1 {
+            self.warm_hashes()?;
         }
         self.pass_time(SETTLING_STEPS)?;
         if self.setup.mode == Mode::Consistent {
@@ -166,9 +194,29 @@ impl<'a> Subject<'a> {
         self.order("instrumentation on")
     }
 
+    /// Reads each hash through each node, so that every replica has it whole in its cache.
+    fn warm_hashes(&mut self) -> anyhow::Result<()> {
+        let batches = self.load(0).warming();
+        let addresses = Vec::from_iter(self.nodes.iter().map(|node| node.address(RESP_PORT)));
+        addresses
+            .iter()
+            .try_for_each(|address| self.run_uncounted(address, &batches))
+    }
+
+    fn run_uncounted(&mut self, address: &str, batches: &[RequestBatch]) -> anyhow::Result<()> {
+        let mut callers = [Caller::connect(address, self.protocol)?];
+        for batch in batches {
+            self.send(&mut callers, std::slice::from_ref(batch))?;
+            self.resume()?;
+            callers[0].receive(batch)?;
+        }
+        Ok(())
+    }
+
     /// The figures of each node. The first is the coordinator or the leader.
     pub fn count(&mut self, case: Case) -> anyhow::Result<Vec<Figures>> {
-        // Three nodes would hold an election after such a step.
+        let mut traffic_before = self.traffic()?;
+        // Several nodes would hold an election after such a step.
         if self.nodes.len() == 1 {
             self.stop_and_step(TIMERS_TIME)?;
             self.resume()?;
@@ -180,6 +228,7 @@ impl<'a> Subject<'a> {
             .collect::<Result<Vec<_>, _>>()?;
         let mut logged = self.attempt(case, &mut load, &mut callers)?;
         if logged.is_none() {
+            traffic_before = self.traffic()?;
             logged = self.attempt(case, &mut load, &mut callers)?;
         }
         let logged = logged.context("the count does not fit into one segment of the log")?;
@@ -188,6 +237,12 @@ impl<'a> Subject<'a> {
         let mut figures = Vec::new();
         for (node, logged_bytes) in self.nodes.iter().zip(logged) {
             figures.push(self.figures(node, case, operations, logged_bytes)?);
+        }
+        // Metrics are read outside the count, so they also cover the round that warms it up.
+        let with_warming = (operations + CONNECTIONS * self.setup.data.pipeline()) as f64;
+        for ((figures, before), after) in figures.iter_mut().zip(traffic_before).zip(self.traffic()?) {
+            [figures.messages, figures.peer_bytes, figures.commits] =
+                std::array::from_fn(|at| (after[at] - before[at]) / with_warming);
         }
         let has_kept_leader = self.setup.mode == Mode::Available || self.leader()? == 0;
         ensure!(has_kept_leader, "the leader has changed during the count");
@@ -204,6 +259,21 @@ impl<'a> Subject<'a> {
         self.run(case, load, callers, self.setup.data.rounds())?;
         let ends = self.log_ends()?.into_iter().zip(&before);
         Ok(ends.map(|(after, before)| after.bytes_since(before)).collect())
+    }
+
+    /// Each node's [`TRAFFIC_METRICS`] so far; none for Valkey.
+    fn traffic(&mut self) -> anyhow::Result<Vec<[f64; 3]>> {
+        if self.log_format != Format::Wal {
+            return Ok(Vec::new());
+        }
+        let addresses = Vec::from_iter(self.nodes.iter().map(|node| node.address(HTTP_PORT)));
+        let scrapes = std::thread::spawn(move || addresses.iter().map(|address| traffic_at(address)).collect());
+        // Before a node gives its metrics, it may wait a moment for the status of the Raft groups.
+        while !scrapes.is_finished() {
+            std::thread::sleep(SCRAPE_PAUSE);
+            self.pass_time(1)?;
+        }
+        scrapes.join().expect("a scrape does not panic")
     }
 
     fn log_ends(&self) -> anyhow::Result<Vec<LogEnd>> {
@@ -233,6 +303,7 @@ impl<'a> Subject<'a> {
             data_misses: (!options.no_misses).then_some(each(data_misses)),
             allocations: each(allocations),
             logged_bytes: each(logged_bytes),
+            ..Figures::default()
         })
     }
 
@@ -318,11 +389,14 @@ impl<'a> Subject<'a> {
     }
 
     fn connect(&self) -> anyhow::Result<Caller> {
-        let port = match self.protocol {
+        Caller::connect(&self.nodes[0].address(self.client_port()), self.protocol)
+    }
+
+    fn client_port(&self) -> u16 {
+        match self.protocol {
             Protocol::Resp { .. } => RESP_PORT,
             Protocol::Dynamodb => DYNAMODB_PORT,
-        };
-        Caller::connect(&self.nodes[0].address(port), self.protocol)
+        }
     }
 }
 
@@ -378,6 +452,12 @@ impl Node {
         }
         Ok(())
     }
+}
+
+fn traffic_at(address: &str) -> anyhow::Result<[f64; 3]> {
+    let metrics = Client::new().metrics(&format!("http://{address}/metrics"));
+    ensure!(!metrics.is_empty(), "{address} has given no metrics");
+    Ok(TRAFFIC_METRICS.map(|name| metrics.get(name).copied().unwrap_or(0.0)))
 }
 
 fn address(port: u16) -> String {
