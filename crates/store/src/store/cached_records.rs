@@ -6,7 +6,7 @@ use bytes::Bytes;
 use torc_core::model::bucket::StorageClass;
 use torc_core::model::causality::Record;
 use torc_core::model::key::RecordKey;
-use torc_core::model::storage::{CachedRecords, Direction, Kept, PageSize, Range, ScanPage, TableUsage};
+use torc_core::model::storage::{AtHand, Direction, Kept, PageSize, Range, ScanPage, TableUsage};
 
 use super::small_keys::{head_and_end, is_within_one_key};
 use super::{CACHE_PARTS, Store};
@@ -14,7 +14,8 @@ use super::{CACHE_PARTS, Store};
 /// So many fields of each key are prefetched. More would push one another out of the processor's cache.
 const PREFETCHED_FIELDS_MAX: usize = 7;
 
-impl CachedRecords for Store {
+// `AtHand` is the released name of `CachedRecords`, under which the list of exports knows this implementation.
+impl AtHand for Store {
     fn at_hand(&mut self, key: &RecordKey, class: StorageClass) -> Option<Option<&Arc<Record>>> {
         if class == StorageClass::Memory {
             return Some(self.memory.get(key));
