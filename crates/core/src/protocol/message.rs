@@ -47,7 +47,7 @@ pub enum Message {
     /// Asks a replica for records.
     Read(Read),
     ReadReply(ReadReply),
-    /// A read with the [digest](ReadAnswer::digest) of the sender's own answer.
+    /// A read with the digest of the sender's own answer.
     ConditionalRead(Read, u128),
     /// The answer to a conditional read has the digest that the read has named.
     NotModified {

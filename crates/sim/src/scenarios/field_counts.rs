@@ -44,6 +44,15 @@ pub(crate) fn members_come_while_a_set_is_counted(seed: u64) {
     assert_counted(&mut fixture, 0, MEMBERS + 10);
 }
 
+/// The count is larger than that of any page of keys, and must still pass the receiver's checks.
+pub(crate) fn a_large_count_crosses_the_wire(seed: u64) {
+    let mut fixture = with_set(seed, 3);
+    for first in [100, 600, 1_100] {
+        fixture.outcome_of(0, to_add(&fixture, first..first + 500));
+    }
+    assert_counted(&mut fixture, 1, MEMBERS + 1_500);
+}
+
 pub(crate) fn a_counted_set_is_deleted_and_begun_again(seed: u64) {
     let mut fixture = with_set(seed, 1);
     assert_counted(&mut fixture, 0, MEMBERS);
@@ -66,18 +75,24 @@ fn with_set(seed: u64, n: u8) -> Fixture {
         n,
         ..Bucket::available(BucketId(1), BUCKET, Conflict::Merge)
     };
-    let mut fixture = Fixture::with_setup(seed, n.into(), bucket, |setup| setup.releases = ReleasePlan::PRESENT);
+    let mut fixture = Fixture::with_setup(seed, n.into(), bucket, |setup| {
+        setup.releases = ReleasePlan::PRESENT;
+        setup.network.is_encoded = true;
+    });
     let outcome = fixture.outcome_of(0, to_add(&fixture, 0..MEMBERS));
     assert!(matches!(outcome, Outcome::Updated(..)), "{outcome:?}");
     fixture
 }
 
-/// Asks until the replicas answer from their counts. Every answer must have this length.
+/// Asks until the replicas answer from their counts. Every whole answer must have this length.
 #[track_caller]
 fn assert_counted(fixture: &mut Fixture, host: usize, length: u32) {
     for _ in 0..10 {
         fixture.pass_ms(50);
         let outcome = fixture.outcome_of(host, to_count(fixture));
+        if matches!(&outcome, Outcome::View(view, _) if matches!(**view, KeyView::Set { next: Some(_), .. })) {
+            continue;
+        }
         assert_eq!(length_in(&outcome), length);
         if matches!(outcome, Outcome::Keys(_)) {
             return;

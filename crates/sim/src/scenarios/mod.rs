@@ -120,6 +120,7 @@ const SCENARIOS: &[(&str, Scenario)] = named![
     fences::the_leader_dies_and_a_step_comes_again,
     field_counts::a_counted_member_waits_for_its_sync,
     field_counts::a_counted_set_is_deleted_and_begun_again,
+    field_counts::a_large_count_crosses_the_wire,
     field_counts::each_replica_has_missed_another_member,
     field_counts::members_come_while_a_set_is_counted,
     full_disks::disks_fill_in_turn_and_then_together,

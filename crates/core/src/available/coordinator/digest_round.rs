@@ -10,7 +10,7 @@ use smallvec::SmallVec;
 use crate::available::coordinator::lifecycle::Meta;
 use crate::available::coordinator::merged::Merged;
 use crate::base::id::NodeId;
-use crate::base::limits::{PAGE_BYTES_MAX, RECORD_BYTES_EXPECTED, SHORT_ANSWER_BYTES_MAX};
+use crate::base::limits::{PAGE_BYTES_MAX, RECORD_BYTES_EXPECTED, SHORT_ANSWER_BYTES_MAX, SUMMARY_RECORDS_MAX};
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::{Hlc, Time};
 use crate::model::outcome::{Answered, Cause};
@@ -192,21 +192,22 @@ impl DigestRound {
             return self.on_failed(from);
         }
         self.heard.count(from);
+        let counts_fields = matches!(
+            self.want,
+            ReadWant::Range {
+                summary: Some(Detail::Fields),
+                ..
+            }
+        );
+        // Only a peer with a bug counts more keys than a page has.
+        let is_possible = |summary: &&Summary| counts_fields || summary.counted <= SUMMARY_RECORDS_MAX;
         // A replica that has not counted a key's fields yet would still answer a read of them.
-        let Some(&summary) = answer.summary.as_deref() else {
+        let Some(&summary) = answer.summary.as_deref().filter(is_possible) else {
             return self.agreed.fail(from);
         };
         self.digests.push((from, summary.digest));
         // Each replica sends a whole count of fields, so a silent lister need not be waited for.
-        if self.listed.is_none()
-            && matches!(
-                self.want,
-                ReadWant::Range {
-                    summary: Some(Detail::Fields),
-                    ..
-                }
-            )
-        {
+        if counts_fields && self.listed.is_none() {
             self.lister = from;
         }
         if from == self.lister {

@@ -4,7 +4,7 @@
 use bytes::Bytes;
 
 use crate::base::id::{ActorEpoch, ActorId, BucketId, Epoch, NodeId, OpId, PartitionId};
-use crate::base::limits::{FRAME_BYTES_MAX, SUMMARY_RECORDS_MAX};
+use crate::base::limits::FRAME_BYTES_MAX;
 use crate::base::packed;
 use crate::base::time::{Hlc, Wall};
 use crate::cluster::ring::RingEpoch;
@@ -280,9 +280,9 @@ fn unpack_read_reply(reply: v1::ReadReply) -> Result<ReadReply, WireError> {
 
 fn unpack_summary(digest: &[u8], counted: u32) -> Result<Option<Box<Summary>>, WireError> {
     match digest.try_into().map(u128::from_le_bytes) {
-        Ok(digest) if counted <= SUMMARY_RECORDS_MAX => Ok(Some(Box::new(Summary { digest, counted }))),
+        Ok(digest) => Ok(Some(Box::new(Summary { digest, counted }))),
         Err(_) if digest.is_empty() => Ok(None),
-        Ok(_) | Err(_) => Err(WireError::Malformed),
+        Err(_) => Err(WireError::Malformed),
     }
 }
 

@@ -3,7 +3,7 @@
 use proptest::prelude::*;
 
 use crate::base::id::{BucketId, PartitionId};
-use crate::base::limits::{FRAME_BYTES_MAX, SUMMARY_RECORDS_MAX};
+use crate::base::limits::FRAME_BYTES_MAX;
 use crate::base::time::Wall;
 use crate::model::causality::arbitrary::{bytes, hlc, record_key};
 use crate::model::read::ReadWant;
@@ -48,7 +48,7 @@ pub(super) fn read_answer() -> impl Strategy<Value = ReadAnswer> {
         hlc(),
         any::<bool>(),
         0..=FRAME_BYTES_MAX,
-        prop::option::of((any::<u128>(), 0..=SUMMARY_RECORDS_MAX)),
+        prop::option::of((any::<u128>(), any::<u32>())),
     )
         .prop_map(
             |(records, damaged, complete_up_to, cleared, highest, rebuilding, withheld_bytes, summary)| ReadAnswer {
