@@ -26,6 +26,8 @@ pub enum Excuse {
     DamagedClear,
     /// A tombstone is collected while the restored disk of a former replica has the deleted value.
     FormerReplicaRestored,
+    /// A tombstone is collected while the restored disk of a former fallback has a hint of the deleted value.
+    FormerFallbackRestored,
     /// A reset of a counter or set is at a quorum on only one side of a move, so it need not last.
     ResetDuringMove,
     /// Faults destroyed every record that knew what a `SET` or `DEL` had replaced.

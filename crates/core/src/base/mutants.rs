@@ -299,6 +299,12 @@ torc_txn::planted_bugs! {
     LastCopyCalledOff: Scenario("members::the_only_replica_is_removed_in_a_move"),
     /// A former fallback drops a hint for removed replicas before they have a successor.
     LastHintDropped: Scenario("members::the_only_replica_is_removed_while_a_hint_waits"),
+    /// A former fallback that has cleaned up drops the only hint for removed replicas.
+    FormerDropsLastHint: Scenario("members::a_dismissed_fallback_has_the_last_hint_and_no_successor"),
+    /// Such a node does not become a fallback again, so another successor does not wait for its hint.
+    FormerNotRecalled: Scenario("members::a_dismissed_fallback_has_the_last_hint_and_no_successor"),
+    /// A node delivers a hint from a restored disk, although it has left the partition since.
+    StrayHintDelivered: Scenario("tombstones::a_former_fallback_is_restored_just_before_a_collection"),
     /// A partition has no living replica. The removal of one target dismisses the others.
     HeirsGoTogether: Scenario("members::all_replicas_and_a_target_are_removed"),
     /// The source switches on the report of a target that has lost its disk since.

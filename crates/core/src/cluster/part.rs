@@ -214,6 +214,13 @@ impl Part {
         Ok(())
     }
 
+    /// Makes a former node that has cleaned up a fallback.
+    pub(super) fn recall(&mut self, node: NodeId) -> Result<(), Refusal> {
+        self.step(Step::Clear(node))?;
+        self.fallbacks.push(node);
+        Ok(())
+    }
+
     /// Whether replacing `source` by `target` leads towards the goal.
     fn may_change(&self, source: Option<NodeId>, target: Option<NodeId>) -> bool {
         let Some(goal) = &self.goal else { return false };

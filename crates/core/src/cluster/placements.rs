@@ -2,6 +2,7 @@
 //! share one. A partition's *goal* is the set of replicas that a plan wants it to have, and it gets there in [`Step`]s.
 //! Its *epoch* is the index of the log entry that changed it last; a step that names another epoch is stale.
 
+use crate::base::features;
 use crate::base::id::{NodeId, PartitionId};
 use crate::base::limits::REPLICAS_MAX;
 use crate::base::mutants::{Mutant, active};
@@ -44,6 +45,22 @@ impl Cluster {
     #[must_use]
     pub(crate) fn is_orphan(&self, part: &Part) -> bool {
         part.replicas.iter().all(|replica| self.was_removed(*replica)) && !active(Mutant::LastCopyCalledOff)
+    }
+
+    /// True if all replicas of a partition were removed, and the last plan has given it no goal. That plan may be
+    /// waiting for a former node to clean up, although the node's hints are the only copies.
+    #[must_use]
+    pub(crate) fn lacks_successor(&self, part: &Part) -> bool {
+        let is_plan_due = matches!(self.phase(), Phase::Requested { .. } | Phase::Aborted);
+        !is_plan_due && part.goal.is_none() && part.change.is_none() && self.is_orphan(part)
+    }
+
+    /// True if a former node that has cleaned up becomes a fallback. It may have kept hints, and any successor must
+    /// wait for them.
+    fn recalls_fallbacks(&self, part: &Part) -> bool {
+        let has_room = part.fallbacks.len() < usize::from(REPLICAS_MAX);
+        let is_on = self.has_feature(features::RELEASE_0_5) && !active(Mutant::FormerNotRecalled);
+        is_on && has_room && part.goal.is_none() && self.is_orphan(part)
     }
 
     /// A partition's replicas, and what changes there.
@@ -146,11 +163,16 @@ impl Cluster {
     }
 
     fn step(&mut self, index: u64, place: PartId, expected: u64, step: Step) -> Result<(), Refusal> {
+        let is_recalled = self.part(place).is_some_and(|part| self.recalls_fallbacks(part));
         let part = self.part_mut(place)?;
         if part.epoch != expected && !active(Mutant::ArrivedTwice) {
             Err(Refusal::Stale)
         } else if matches!(step, Step::Ready(_)) {
             part.step(step)
+        } else if let Step::Clear(node) = step
+            && is_recalled
+        {
+            self.change_part(index, place, |part| part.recall(node))
         } else {
             self.change_part(index, place, |part| part.step(step))
         }

@@ -247,11 +247,20 @@ impl Node {
                 self.moves.copied.contains(&place) && self.site.replica_states.is_complete(place)
             }
             Role::Former if active(Mutant::HintsStray) => self.site.replica_states.of(place).is_none(),
-            Role::Former => self.site.replica_states.of(place).is_none() && !self.hints.has_for(place, &self.site),
+            Role::Former => self.site.replica_states.of(place).is_none() && !self.has_hints_to_deliver(place),
             Role::Replica => self.site.replica_states.is_complete(place),
             Role::Leaving | Role::Nobody => true,
         };
         is_done && self.moves.is_saved(place)
+    }
+
+    /// True if this former node must deliver hints before it reports that it has cleaned up.
+    fn has_hints_to_deliver(&self, place: Place) -> bool {
+        let ring = self.ring();
+        let may_keep_them = ring
+            .part(place)
+            .is_some_and(|part| ring.cluster().lacks_successor(part));
+        !may_keep_them && self.hints.has_for(place, &self.site)
     }
 
     /// True if a step of a move can be proposed now. During a change, writes need both the old and the new replicas, so

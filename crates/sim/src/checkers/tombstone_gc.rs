@@ -69,6 +69,10 @@ pub(crate) fn check_removed(
     }
     for &keeper in &key.fallbacks {
         if let Some(kept) = world.kept(keeper, name).find(|kept| would_revive(kept, record)) {
+            if is_restored_at_former_fallback(keeper, name, world) {
+                world.coverage.excuse(Excuse::FormerFallbackRestored);
+                continue;
+            }
             return Violation::new(
                 "reaping",
                 format!("host {host} forgets {name:?}, of which host {keeper} still keeps {kept:?} for a replica"),
@@ -86,6 +90,14 @@ fn is_restored_at_former_replica(host: usize, name: &RecordKey, world: &World) -
     let part = world.ring.part(world.ring.partitions().place_of(name));
     let has_left = part.is_some_and(|part| !part.former.contains(&this.id)) && !world.takes_writes(host, name);
     has_left && is_starting && this.revived.contains(name)
+}
+
+/// True if a host that has no role in the partition keeps this hint only because its old disk was restored. No peer can
+/// know of that hint. The checker of resurrection demands that it is never delivered.
+fn is_restored_at_former_fallback(host: usize, name: &RecordKey, world: &World) -> bool {
+    let this = &world.hosts[host];
+    let part = world.ring.part(world.ring.partitions().place_of(name));
+    part.is_some_and(|part| !part.names(this.id)) && this.revived_hints.contains(name)
 }
 
 /// True for a field or a member whose key was deleted or has expired, by the head at some host.

@@ -2,6 +2,7 @@
 //! towards a *goal*: the replicas that the partition is to have. The *voters* form the Raft group that decides on
 //! moves.
 
+use torc_core::base::features;
 use torc_core::base::time::Time;
 use torc_core::cluster::scaling::{Action, Limits, Scaler, ScalingMode, Times};
 use torc_core::cluster::{Arrival, Command, Member, Planner, PlannerTask, Stage};
@@ -140,6 +141,30 @@ pub(crate) fn the_only_replica_is_removed_while_a_hint_waits(seed: u64) {
     assert_eq!(fixture.get(TARGET, All, &[]), ["v"]);
 }
 
+/// The fallback with the only copy of a write was dismissed before the replica was lost, and the last plan has left the
+/// partition out. The fallback must keep its hint, and must not block the plan that makes it the replica.
+pub(crate) fn a_dismissed_fallback_has_the_last_hint_and_no_successor(seed: u64) {
+    let mut fixture = Fixture::new(seed, &[SOURCE]);
+    // The previous release lets no other successor wait for the hint.
+    let may_be_other = fixture.cluster().has_feature(features::RELEASE_0_5) && seed.is_multiple_of(2);
+    let successor = if may_be_other { TARGET } else { A };
+    fixture.is_strict = false;
+    fixture.decide(goal(&[SOURCE], &[A]));
+    fixture.kill(SOURCE);
+    fixture.put(A, "v", One, &[]);
+    fixture.decide(goal(&[SOURCE], &[]));
+    fixture.lose(SOURCE);
+    fixture.decide(|expected| Command::Plan {
+        expected,
+        goals: Vec::new(),
+    });
+    fixture.pass_ms(15_000);
+    fixture.decide(goal(&[successor], &[]));
+    fixture.come_to_rest();
+    fixture.pass_ms(3_000);
+    assert_eq!(fixture.get(successor, All, &[]), ["v"]);
+}
+
 /// The two nodes ask different members at the same moment, and then ask again. One must be admitted, and the other
 /// refused.
 pub(crate) fn two_nodes_join_under_one_name(seed: u64) {
@@ -148,7 +173,7 @@ pub(crate) fn two_nodes_join_under_one_name(seed: u64) {
         let address = format!("machine{host}").into();
         let member = Member {
             address,
-            features: torc_core::base::features::ALL,
+            features: features::ALL,
             ..Member::named("n4")
         };
         fixture.world.cluster_at(host).expect("it runs").admit(&member)

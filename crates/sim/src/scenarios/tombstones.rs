@@ -87,6 +87,31 @@ pub(crate) fn an_old_disk_delivers_a_hint_to_itself(seed: u64) {
     assert_old_hint_stays_deleted(fixture);
 }
 
+/// A fallback has delivered its hint and left the partition. Its old disk is restored while nothing has been collected
+/// yet, so no peer can tell it to drop the hint. A delivery would arrive after the collection.
+pub(crate) fn a_former_fallback_is_restored_just_before_a_collection(seed: u64) {
+    let mut fixture = with_hint_of_memory_bucket(seed);
+    fixture.world.hosts[TARGET].copy = Some(fixture.world.hosts[TARGET].disk.copy());
+    fixture.world.pause_work(TARGET, Work::Hints, false);
+    fixture.move_to(&[A, B]);
+    fixture.ask(A, fixture.to_write(None, All), &[]);
+    collect_for(&mut fixture, TOO_SOON_S);
+    fixture.world.kill(TARGET, Death::Restore, 0);
+    fixture.until(|fixture| fixture.world.hosts[TARGET].node.is_some());
+    fixture.world.pause_work(TARGET, Work::Hints, true);
+    fixture.until(|fixture| {
+        let node = fixture.node(TARGET);
+        !node.is_settling() && node.ring().cluster().epoch() == fixture.cluster().epoch()
+    });
+    fixture.world.network.slow_down(TARGET, (THEN_S + 10) * 1_000_000);
+    fixture.world.pause_work(TARGET, Work::Hints, false);
+    collect_for(&mut fixture, THEN_S);
+    assert!(!fixture.holds(A), "not collected");
+    fixture.world.network.slow_down(TARGET, 0);
+    fixture.pass_ms(20_000);
+    assert!(fixture.get(A, All, &[]).is_empty(), "the value is back");
+}
+
 /// `TARGET` has a hint for `B`, and its delivery of hints is paused.
 fn with_hint_of_memory_bucket(seed: u64) -> Fixture {
     let bucket = Bucket {

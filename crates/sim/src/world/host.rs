@@ -57,6 +57,8 @@ pub(crate) struct Host {
     pub has_old_disk: bool,
     /// The records that the last restore of its disk brought back, after the host had removed them.
     pub revived: Vec<RecordKey>,
+    /// The records whose hints that restore brought back, after the host had deleted them.
+    pub revived_hints: Vec<RecordKey>,
     /// An old copy of its disk, which a fault may restore.
     pub copy: Option<Image>,
     /// The version that the ring (the cluster's members and replicas) had when its disk was replaced. No client is let
@@ -99,6 +101,7 @@ impl Host {
             undisturbed_since_us: 0,
             has_old_disk: false,
             revived: Vec::new(),
+            revived_hints: Vec::new(),
             copy: None,
             ring_awaited: 0,
             inbox: VecDeque::new(),

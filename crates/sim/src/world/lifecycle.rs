@@ -183,6 +183,9 @@ impl World {
                     this.revived = copy.records.keys().cloned().collect();
                     this.revived.retain(|name| !present.contains_key(name));
                     this.disk.restore(copy);
+                    let restored = this.disk.believed_hints().keys();
+                    let back = restored.filter(|hint| !hints.contains_key(hint));
+                    this.revived_hints = back.map(|(_, name)| name.clone()).collect();
                 }
                 None => this.disk.crash(true, &mut self.rng),
             },

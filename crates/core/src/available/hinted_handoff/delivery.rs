@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use smallvec::SmallVec;
 
+use super::places::is_stray;
 use super::{
     ANSWER_MS, BATCH_BYTES_MAX, BATCH_RECORDS_MAX, CHECK_MS, CHECK_NEXT_MS, CHECKED_MAX, Delivery, Hint, Hints,
     PROBE_RECORDS_MAX, REST_MS, RETRY_MS, RUN_TRIES, WAVE_BATCHES_MAX, WAVE_BYTES_MAX, WAVE_RECORDS_MAX, weight,
@@ -233,7 +234,7 @@ impl Hints {
                 continue;
             }
             let is_for_now = is_replica_up || self.is_given_up(replica, key, hint.since, site);
-            if hint.durable.as_ref() != Some(&hint.record) || !is_for_now {
+            if hint.durable.as_ref() != Some(&hint.record) || !is_for_now || is_stray(key, site) {
                 in_vain.extend((hint.tries_left > 0).then(|| key.clone()));
                 continue;
             }

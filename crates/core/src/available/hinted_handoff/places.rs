@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::{Hint, Hints, RETRY_MS};
-use crate::base::id::Place;
+use crate::base::id::{NodeId, Place};
 use crate::base::mutants::{Mutant, active};
-use crate::cluster::Phase;
+use crate::cluster::{Cluster, Part};
 use crate::model::key::RecordKey;
 use crate::model::quorum::Replica;
 use crate::site::Site;
@@ -70,15 +70,11 @@ impl Hints {
             let is_served = |replica: Replica| {
                 is_removed(&replica) || (*epoch == replicas.epoch && confirmed.contains(&replica.node))
             };
-            // Without a live replica the hint is the only copy: it waits as long as another node can become the
-            // successor.
-            let may_get_replica =
-                part.goal.is_some() || matches!(ring.cluster().phase(), Phase::Requested { .. } | Phase::Aborted);
-            let waits = may_get_replica
-                && replicas.writers().all(|replica| is_removed(&replica))
-                && !active(Mutant::LastHintDropped);
-            let is_in_the_way = part.former.contains(&own) && replicas.iter().any(is_removed) && !waits;
-            !part.names(own) || (is_in_the_way && replicas.writers().all(is_served))
+            // Without a live replica the hint is the only copy, so it waits for a successor.
+            let is_last_copy =
+                replicas.writers().all(|replica| is_removed(&replica)) && !active(Mutant::LastHintDropped);
+            let is_in_the_way = part.former.contains(&own) && replicas.iter().any(is_removed) && !is_last_copy;
+            has_no_role(own, part, ring.cluster()) || (is_in_the_way && replicas.writers().all(is_served))
         };
         self.drop_if(must_go, site);
     }
@@ -96,4 +92,17 @@ impl Hints {
             site.stats.hints_dropped += 1;
         }
     }
+}
+
+/// True if the ring gives this node no role in the hint's place. Tombstone GC does not wait for such a hint, so it must
+/// not be delivered while it waits for [`Hints::drop_strays`].
+pub(super) fn is_stray(key: &RecordKey, site: &Site) -> bool {
+    let part = site.routing.part(site.routing.place_of(key));
+    let cluster = site.routing.ring().cluster();
+    part.is_some_and(|part| has_no_role(site.id, part, cluster)) && !active(Mutant::StrayHintDelivered)
+}
+
+/// Any node with a hint has a role in a partition whose replicas were all removed. Nothing is collected there.
+fn has_no_role(node: NodeId, part: &Part, cluster: &Cluster) -> bool {
+    !part.names(node) && (!cluster.is_orphan(part) || active(Mutant::FormerDropsLastHint))
 }
