@@ -11,14 +11,13 @@ use crate::base::limits::{CONTEXT_ENTRIES_MAX, CONTEXT_TOKEN_CHARS_MAX, SIBLINGS
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Hlc;
 use crate::model::bucket::StorageClass;
-use crate::model::causality::codec::{self, record_hash};
+use crate::model::causality::codec::record_hash;
 use crate::model::causality::{
     ActorEpochs, Context, Dot, Earlier, Expiry, LwwRecord, Payload, Record, RequestRecord, SiblingsRecord, Timestamp,
     Version, token,
 };
 use crate::model::key::RecordKey;
 use crate::model::outcome::{Cause, Failure};
-use crate::model::storage::Kept;
 use crate::site::Site;
 use crate::site::actor::Lineage;
 use crate::site::change::{Change, Changed, PutKind, PutToStamp, Registers, Stamped};
@@ -229,21 +228,6 @@ pub(crate) fn stamped(
             put_lww(put, record, start, current, site)
         }
     }
-}
-
-/// [`stamped`] for a last-writer-wins put without a base or a request id, which decodes no old value. `None` if the
-/// current record is of the other kind.
-#[inline]
-pub(crate) fn stamped_plainly(put: PutToStamp, current: Option<Kept<'_>>, site: &mut Site) -> Option<Changed> {
-    let record = match current {
-        None => LwwRecord::default(),
-        Some(Kept::Decoded(record)) => record.as_lww()?.without_payload(),
-        Some(Kept::Encoded(stored)) => match codec::lend_kept(stored) {
-            Some((record, _)) => record,
-            None => codec::decode_kept(stored)?.as_lww()?.without_payload(),
-        },
-    };
-    Some(put_lww(put, record, None, None, site))
 }
 
 fn put_sibling(

@@ -108,25 +108,28 @@ impl Operations {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::available::coordinator::alone::WritesAlone;
+    use crate::available::coordinator::comparison::{Comparison, Confirmers};
+    use crate::model::quorum::{QuorumSize, Replicas};
 
     /// The items of large batches can outnumber the slots that an id can name; none may get another's answers.
     #[test]
     fn an_id_names_one_operation_however_many_there_are() {
         let mut operations = Operations::new(&mut Random::new(1));
+        let mut site = crate::site::tests::alone();
+        let confirmers = Confirmers::choose(Replicas::default(), QuorumSize::One, &mut site);
         let ids: Vec<OpId> = (0..(1 << 20) + 2)
             .map(|_| {
                 let id = operations.reserve(usize::MAX).expect("an id is free");
-                operations.insert(id, Operation::WritesAlone(Box::new(WritesAlone::new(id, 0))));
+                operations.insert(
+                    id,
+                    Operation::Compare(Box::new(Comparison::new(id, &confirmers, &site))),
+                );
                 id
             })
             .collect();
         for id in ids {
             let found = operations.find(id);
-            assert!(
-                matches!(found, Some(Operation::WritesAlone(it)) if it.op == id),
-                "{id:?}"
-            );
+            assert!(matches!(found, Some(Operation::Compare(it)) if it.id == id), "{id:?}");
         }
     }
 }

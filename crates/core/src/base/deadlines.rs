@@ -15,12 +15,6 @@ pub struct Deadlines {
 }
 
 impl Deadlines {
-    /// True if operations with these deadlines are woken together.
-    #[must_use]
-    pub(crate) fn are_in_one_slot(one: Time, other: Time) -> bool {
-        one.0.div_ceil(SLOT_US) == other.0.div_ceil(SLOT_US)
-    }
-
     /// Wakes `op` at or up to one slot after `at`.
     pub fn insert(&mut self, at: Time, op: OpId) {
         let slot = at.0.div_ceil(SLOT_US);

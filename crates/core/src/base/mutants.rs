@@ -89,9 +89,13 @@ torc_txn::planted_bugs! {
     BatchAcknowledgedEarly: Run("available"),
     /// A write of a batch is acknowledged as having won, although the replica holds a greater timestamp.
     BatchHidesWinner: Scenario("batches::a_later_put_is_stamped_below_an_earlier_one"),
-    /// A replica answers "not modified" to a conditional read, whatever it holds.
+    /// A comparison with several peers ends at the first reply.
+    ComparedWithOnePeer: Scenario("batches::one_of_two_peers_differs"),
+    /// A comparison waits for ever for a peer that stays silent.
+    ComparisonOutwaited: Scenario("batches::a_replica_hears_no_reads"),
+    /// A replica confirms every read of a comparison, whatever it holds.
     CopiesUncompared: Scenario("batches::the_reader_has_missed_a_put"),
-    /// The digest of a conditional read leaves out the partition's clear.
+    /// The digest of a compared read leaves out the partition's clear.
     DigestWithoutClears: Scenario("batches::the_reader_has_missed_a_clear"),
     /// A range read that the cache answers shows writes that are not durable.
     CachedPageUndurable: Scenario("batches::a_field_waits_for_its_sync"),
@@ -177,8 +181,6 @@ torc_txn::planted_bugs! {
     ReadOfOldRing: Run("ring-only"),
     /// A node goes on serving what changes between hearing of the change and acting on it.
     ServesWhileChanging: Run("queued-writes"),
-    /// The only replica of a key answers alone while it is being replaced.
-    AloneWhileMoving: Run("ring-only"),
     /// While a replica changes, a write asks only those replicas that reads ask.
     OldSideAlone: Run("ring-only"),
     /// While a replica changes, w of the replicas before and after it together are taken for a quorum.

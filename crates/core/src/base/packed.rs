@@ -86,6 +86,18 @@ macro_rules! numbers {
 
 numbers! { u8 u16 u32 u64 }
 
+/// The sign is the lowest bit, so that a small negative number is short too.
+impl Packed for i64 {
+    fn pack(&self, out: &mut Vec<u8>) {
+        push_varint(out, ((self << 1) ^ (self >> 63)) as u64);
+    }
+
+    fn unpack(from: &mut Cursor<'_>) -> Result<Self, Malformed> {
+        let number = from.varint()?;
+        Ok((number >> 1) as Self ^ -((number & 1) as Self))
+    }
+}
+
 impl Packed for bool {
     fn pack(&self, out: &mut Vec<u8>) {
         out.push(u8::from(*self));

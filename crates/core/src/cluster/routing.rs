@@ -176,14 +176,6 @@ impl Routing {
         (self.coming.is_none() || self.is_in_time(replicas.epoch, place)).then_some(replicas)
     }
 
-    /// The only replica of a partition; `None` if there are several, or if they are changing.
-    #[must_use]
-    #[inline]
-    pub(crate) fn only_replica(&self, place: Place) -> Option<Replica> {
-        let is_served = self.coming.is_none() || self.serving(place).is_some() || active(Mutant::AloneWhileMoving);
-        if is_served { self.ring.row(place)?.only() } else { None }
-    }
-
     /// The replicas of what a read asks for. One read never spans different replica sets.
     #[must_use]
     pub(crate) fn replicas_of_want(&self, want: &ReadWant) -> Replicas {

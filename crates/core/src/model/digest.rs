@@ -14,7 +14,6 @@ use crate::model::storage::Kept;
 // The seeds of the parts that are no records. A record's seed is the hash of its name.
 const CLEAR_SEED: u64 = 0;
 const END_SEED: u64 = 1 << 32;
-const HIGHEST_SEED: u64 = 2 << 32;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Digest(pub u128);
@@ -42,13 +41,6 @@ impl Digest {
     pub(crate) fn add_end(&mut self, next: Option<&[u8]>) {
         if let Some(next) = next {
             self.add(END_SEED, next);
-        }
-    }
-
-    /// Adds the highest clock of a partition, if that was asked for.
-    pub(crate) fn add_highest(&mut self, highest: Hlc) {
-        if highest != Hlc::ZERO {
-            self.add(HIGHEST_SEED, &highest.0.to_le_bytes());
         }
     }
 

@@ -14,7 +14,6 @@ use std::hash::{Hash, Hasher};
 
 use bytes::Bytes;
 use memchr::memchr;
-use smallvec::SmallVec;
 
 use crate::base::id::BucketId;
 use crate::base::limits::{PARTITION_KEY_BYTES_MAX, SORT_KEY_BYTES_MAX};
@@ -35,17 +34,24 @@ pub fn sort_key_bytes_max(sort: &[u8]) -> usize {
 }
 
 /// Names up to this length are stored inline: they are cloned, hashed and compared without following a pointer.
-const IN_PLACE_BYTES: usize = 40;
+const IN_PLACE_BYTES: usize = 45;
 
 /// A record's name: bucket, placement hash, partition key and sort key.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-pub struct RecordKey(SmallVec<[u8; IN_PLACE_BYTES]>);
+#[derive(Clone)]
+pub struct RecordKey(Name);
 
-/// The derived `Clone` would copy byte by byte.
-impl Clone for RecordKey {
-    fn clone(&self) -> Self {
-        Self(SmallVec::from_slice(&self.0))
-    }
+/// The bytes of a name, and the offset of its sort key.
+#[derive(Clone)]
+enum Name {
+    InPlace {
+        length: u8,
+        group_end: u8,
+        bytes: [u8; IN_PLACE_BYTES],
+    },
+    Boxed {
+        group_end: usize,
+        bytes: Box<[u8]>,
+    },
 }
 
 impl RecordKey {
@@ -53,42 +59,39 @@ impl RecordKey {
     #[must_use]
     #[inline]
     pub fn new(bucket: BucketId, hash: u64, partition_key: &[u8], sort_key: &[u8]) -> Self {
-        let length = FIXED_BYTES + partition_key.len() + END.len() + sort_key.len();
         // The records of consistent buckets have a partition key of one byte.
         let has_zeros = match partition_key {
             [only] => *only == 0,
             _ => memchr(0, partition_key).is_some(),
         };
-        if !has_zeros && length <= IN_PLACE_BYTES {
-            return Self::in_place(&[&first_name(bucket, hash), partition_key, &END, sort_key]);
-        }
-        let mut bytes = SmallVec::with_capacity(length);
-        bytes.extend_from_slice(&first_name(bucket, hash));
-        if !has_zeros {
-            bytes.extend_from_slice(partition_key);
+        let escaped = if has_zeros {
+            Cow::Owned(escaped(partition_key))
         } else {
-            for &byte in partition_key {
-                bytes.push(byte);
-                if byte == 0 {
-                    bytes.push(0xff);
-                }
-            }
-        }
-        bytes.extend_from_slice(&END);
-        bytes.extend_from_slice(sort_key);
-        Self(bytes)
+            Cow::Borrowed(partition_key)
+        };
+        let group_end = FIXED_BYTES + escaped.len() + END.len();
+        Self::joined([&first_name(bucket, hash), &escaped, &END, sort_key], group_end)
     }
 
-    /// Joins the parts of a name that fits in place. Extending a `SmallVec` part by part takes more instructions.
-    #[inline]
-    fn in_place(parts: &[&[u8]]) -> Self {
+    #[inline(always)]
+    fn joined<const N: usize>(parts: [&[u8]; N], group_end: usize) -> Self {
+        if parts.iter().map(|part| part.len()).sum::<usize>() > IN_PLACE_BYTES {
+            let bytes = parts.concat().into();
+            return Self(Name::Boxed { group_end, bytes });
+        }
         let mut bytes = [0; IN_PLACE_BYTES];
         let mut length = 0;
         for part in parts {
-            bytes[length..][..part.len()].copy_from_slice(part);
-            length += part.len();
+            if !part.is_empty() {
+                bytes[length..][..part.len()].copy_from_slice(part);
+                length += part.len();
+            }
         }
-        Self(SmallVec::from_buf_and_len(bytes, length))
+        Self(Name::InPlace {
+            length: length as u8,
+            group_end: group_end as u8,
+            bytes,
+        })
     }
 
     /// Checks bytes that came from a disk or another node.
@@ -97,8 +100,7 @@ impl RecordKey {
         if bytes.len() < FIXED_BYTES + END.len() || bytes.len() > Self::BYTES_MAX {
             return None;
         }
-        end_of_partition_key(bytes)?;
-        Some(Self(SmallVec::from_slice(bytes)))
+        Some(Self::joined([bytes], end_of_partition_key(bytes)?))
     }
 
     /// The longest legal name, in bytes: every byte of the partition key escaped.
@@ -108,30 +110,35 @@ impl RecordKey {
     #[must_use]
     #[inline]
     pub fn as_bytes(&self) -> &[u8] {
-        &self.0
+        match &self.0 {
+            Name::InPlace { length, bytes, .. } => &bytes[..usize::from(*length)],
+            Name::Boxed { bytes, .. } => bytes,
+        }
     }
 
     /// The whole name, copied.
     #[must_use]
     pub fn to_bytes(&self) -> Bytes {
-        Bytes::copy_from_slice(&self.0)
+        Bytes::copy_from_slice(self.as_bytes())
     }
 
     #[must_use]
+    #[inline]
     pub fn bucket(&self) -> BucketId {
-        BucketId(u32::from_be_bytes(*self.0.first_chunk().expect("four bytes")))
+        BucketId(u32::from_be_bytes(*self.as_bytes().first_chunk().expect("four bytes")))
     }
 
     /// The placement hash.
     #[must_use]
+    #[inline]
     pub fn hash64(&self) -> u64 {
-        u64::from_be_bytes(self.0[4..12].try_into().expect("eight bytes"))
+        u64::from_be_bytes(self.as_bytes()[4..12].try_into().expect("eight bytes"))
     }
 
     /// The partition key as the client wrote it.
     #[must_use]
     pub fn partition_key(&self) -> Cow<'_, [u8]> {
-        let escaped = &self.0[FIXED_BYTES..self.group_end() - END.len()];
+        let escaped = &self.as_bytes()[FIXED_BYTES..self.group_end() - END.len()];
         if !escaped.contains(&0) {
             return Cow::Borrowed(escaped);
         }
@@ -148,8 +155,9 @@ impl RecordKey {
 
     /// The sort key; empty for the key itself.
     #[must_use]
+    #[inline]
     pub fn sort_key(&self) -> &[u8] {
-        &self.0[self.group_end()..]
+        &self.as_bytes()[self.group_end()..]
     }
 
     /// The sort key, copied.
@@ -160,25 +168,24 @@ impl RecordKey {
 
     /// The part that all sort keys of one partition key share.
     #[must_use]
+    #[inline]
     pub fn group(&self) -> &[u8] {
-        &self.0[..self.group_end()]
+        &self.as_bytes()[..self.group_end()]
     }
 
     /// The name of another sort key under the same partition key.
     #[must_use]
     pub fn with_sort_key(&self, sort_key: &[u8]) -> Self {
         let group = self.group();
-        if group.len() + sort_key.len() <= IN_PLACE_BYTES {
-            return Self::in_place(&[group, sort_key]);
-        }
-        Self(SmallVec::from_vec([group, sort_key].concat()))
+        Self::joined([group, sort_key], group.len())
     }
 
     /// True for a partition's *head* in its bucket: the record that says up to which clock FLUSHDB has cleared the
     /// partition. Its partition key is empty, which no client's can be.
     #[must_use]
+    #[inline]
     pub fn is_partition_head(&self) -> bool {
-        self.0[FIXED_BYTES..] == END
+        self.as_bytes()[FIXED_BYTES..] == END
     }
 
     /// True for a field of a Redis hash.
@@ -208,9 +215,24 @@ impl RecordKey {
         }
     }
 
+    #[inline]
     fn group_end(&self) -> usize {
-        end_of_partition_key(&self.0).expect("checked when the name was made")
+        match self.0 {
+            Name::InPlace { group_end, .. } => group_end.into(),
+            Name::Boxed { group_end, .. } => group_end,
+        }
     }
+}
+
+fn escaped(partition_key: &[u8]) -> Vec<u8> {
+    let mut bytes = Vec::with_capacity(2 * partition_key.len());
+    for &byte in partition_key {
+        bytes.push(byte);
+        if byte == 0 {
+            bytes.push(0xff);
+        }
+    }
+    bytes
 }
 
 fn first_name(bucket: BucketId, hash: u64) -> [u8; FIXED_BYTES] {
@@ -242,9 +264,43 @@ pub fn after_prefix(prefix: &[u8]) -> Option<Bytes> {
     Some(Bytes::from(bytes))
 }
 
+impl PartialEq for RecordKey {
+    #[inline]
+    fn eq(&self, other: &Self) -> bool {
+        match (&self.0, &other.0) {
+            // The unused bytes are zeros, and arrays are compared without a call.
+            (
+                Name::InPlace { length, bytes, .. },
+                Name::InPlace {
+                    length: other_length,
+                    bytes: other_bytes,
+                    ..
+                },
+            ) => length == other_length && bytes == other_bytes,
+            _ => self.as_bytes() == other.as_bytes(),
+        }
+    }
+}
+
+impl Eq for RecordKey {}
+
+impl PartialOrd for RecordKey {
+    #[inline]
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl Ord for RecordKey {
+    #[inline]
+    fn cmp(&self, other: &Self) -> Ordering {
+        self.as_bytes().cmp(other.as_bytes())
+    }
+}
+
 impl Hash for RecordKey {
     fn hash<H: Hasher>(&self, state: &mut H) {
-        state.write(&self.0);
+        state.write(self.as_bytes());
     }
 }
 

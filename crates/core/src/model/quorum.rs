@@ -5,6 +5,7 @@
 //! replaced, the sets before and after the change are its two *sides*, and a write needs a quorum of each.
 
 use std::ops::Deref;
+use std::sync::Arc;
 
 use smallvec::SmallVec;
 
@@ -83,17 +84,6 @@ impl QuorumSize {
             self,
             Self::LocalOne | Self::LocalQuorum | Self::OneIn(_) | Self::QuorumIn(_)
         )
-    }
-
-    /// True if a partition's only replica, asked by a client of its own, meets this quorum.
-    #[must_use]
-    #[inline]
-    pub(crate) fn is_met_by(self, only: Replica) -> bool {
-        match self {
-            Self::Count(count) => count == 1,
-            Self::OneIn(dc) | Self::QuorumIn(dc) => dc == only.dc,
-            Self::One | Self::Quorum | Self::All | Self::LocalOne | Self::LocalQuorum | Self::EachQuorum => true,
-        }
     }
 
     /// Like [`Self::need`], for replicas that have changed since the request was checked. A quorum that is too large
@@ -478,54 +468,39 @@ impl Tally {
 }
 
 /// The replicas of a partition that serve reads, in order, and the ring epoch since which they do.
-#[derive(PartialEq, Eq, Debug, Default)]
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Replicas {
     /// Sent with every request that was planned with these replicas.
     pub epoch: Epoch,
-    nodes: SmallVec<[Replica; 3]>,
-    others: SmallVec<[Replica; 3]>,
+    /// Shared, because every command clones its replicas.
+    sides: Arc<Sides>,
 }
 
-// Every command clones its replicas, and the derived clone of a `SmallVec` pushes them one by one.
-impl Clone for Replicas {
-    #[inline]
-    fn clone(&self) -> Self {
-        Self {
-            epoch: self.epoch,
-            nodes: SmallVec::from_slice(&self.nodes),
-            others: SmallVec::from_slice(&self.others),
-        }
-    }
+#[derive(PartialEq, Eq, Debug, Default)]
+struct Sides {
+    nodes: SmallVec<[Replica; 3]>,
+    others: SmallVec<[Replica; 3]>,
 }
 
 impl Replicas {
     /// `others` is empty unless a replica is changing.
     #[must_use]
     pub fn new(epoch: Epoch, nodes: SmallVec<[Replica; 3]>, others: SmallVec<[Replica; 3]>) -> Self {
-        Self { epoch, nodes, others }
+        let sides = Arc::new(Sides { nodes, others });
+        Self { epoch, sides }
     }
 
     /// During a change: the replicas as they were, or as they will be. A write needs as many of them as of those that
     /// serve reads; the two sets differ by one node.
     #[must_use]
     pub fn others(&self) -> &[Replica] {
-        &self.others
-    }
-
-    /// The only replica; `None` if there are several, or if they are changing.
-    #[must_use]
-    #[inline]
-    pub(crate) fn only(&self) -> Option<Replica> {
-        match self.nodes[..] {
-            [only] if self.others.is_empty() || active(Mutant::AloneWhileMoving) => Some(only),
-            _ => None,
-        }
+        &self.sides.others
     }
 
     /// All that take writes, each once.
     pub fn writers(&self) -> impl Iterator<Item = Replica> {
-        let is_new = |replica: &&Replica| !self.nodes.contains(replica);
-        self.nodes.iter().chain(self.others.iter().filter(is_new)).copied()
+        let is_new = |replica: &&Replica| !self.contains(replica);
+        self.iter().chain(self.others().iter().filter(is_new)).copied()
     }
 }
 
@@ -533,7 +508,7 @@ impl Deref for Replicas {
     type Target = [Replica];
 
     fn deref(&self) -> &[Replica] {
-        &self.nodes
+        &self.sides.nodes
     }
 }
 

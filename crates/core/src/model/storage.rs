@@ -477,14 +477,14 @@ pub trait CachedRecords {
         }
     }
 
-    /// Like [`Self::page_at_hand`], if all records of the page are kept in their stored forms. It lends each to
-    /// `visit`, and returns where the next page begins. It may give up after some records.
+    /// Like [`Self::page_at_hand`], but it neither copies nor loads a record. It lends each to `visit`, and returns
+    /// where the next page begins. It may give up after some records.
     fn lend_page(
         &mut self,
         _range: &Range,
         _class: StorageClass,
         _size: PageSize,
-        _visit: &mut dyn FnMut(&RecordKey, &[u8]),
+        _visit: &mut dyn FnMut(&RecordKey, Kept<'_>),
     ) -> Option<Option<Bytes>> {
         None
     }

@@ -3,7 +3,7 @@
 //! *fallback* is a node that takes writes for a replica that is down, and keeps them as hints.
 
 use super::Node;
-use super::prefetch::prefetch_for;
+use super::prefetch::{prefetch_for, prefetch_for_reads};
 use super::step_aside::number_of;
 use crate::available::coordinator::validate::CheckedTarget;
 use crate::available::coordinator::{forward, put};
@@ -98,15 +98,13 @@ impl Node {
         }
         self.record_traffic(&message);
         match message {
-            Message::Read(read) => self.on_read(asker_of(from, &read), None, &read.want, cache),
-            Message::ConditionalRead(read, known) => {
-                self.on_read(asker_of(from, &read), Some(known), &read.want, cache)
-            }
+            Message::Read(read) => self.on_read(asker_of(from, &read), &read.want, cache),
             Message::ReadReply(reply) => self.on_read_reply(from, reply),
-            Message::NotModified { op, attempt } => {
-                self.site.circuits.on_answer(from, op, attempt, self.site.now.time);
-                self.site.notify(op, Event::NotModified(from, attempt));
+            Message::Compare(compare) => {
+                prefetch_for_reads(compare.reads.iter().map(|read| &read.want), cache);
+                self.local_replica.compare(from, &compare, &mut self.site, cache);
             }
+            Message::CompareReply(reply) => self.on_compare_reply(from, reply),
             Message::Write(write) => self.on_write(from, write, cache),
             Message::RelayWrite(write) => self.on_relay_write(from, write, cache),
             Message::RelayedWrite(coordinator, write) => self.on_relayed_write(coordinator, write, cache),

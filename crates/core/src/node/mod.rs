@@ -7,13 +7,13 @@ mod admission;
 mod backlogs;
 mod backpressure;
 mod bulk;
+mod cached_answers;
 mod clients;
+mod comparisons;
 mod damage;
-mod fast_reads;
 mod lag;
 mod legacy_batches;
 mod liveness;
-mod lone_writes;
 mod messages;
 mod moves;
 mod pacing;
@@ -56,7 +56,7 @@ use crate::model::storage::{BootState, CachedRecords, ReplicaState, StoreReply, 
 use crate::node::admission::WaitingRequest;
 use crate::node::bulk::Bulk;
 use crate::node::clients::Clients;
-use crate::node::lone_writes::LoneWrites;
+use crate::node::comparisons::Comparisons;
 use crate::node::recovery::Giving;
 use crate::node::step_aside::RoleChanges;
 use crate::node::turn::WaitingCommand;
@@ -92,7 +92,7 @@ pub struct Node {
     bulk: Bulk,
     /// The commands that wait for the end of the burst.
     turn: VecDeque<WaitingCommand>,
-    lone_writes: LoneWrites,
+    comparisons: Comparisons,
     /// The backlog charges of commands forwarded by other nodes.
     forwarded: FastMap<(NodeId, OpId), Charge>,
     local_replica: LocalReplica,
@@ -174,7 +174,7 @@ impl Node {
             admission: Admission::default(),
             bulk: Bulk::default(),
             turn: VecDeque::new(),
-            lone_writes: LoneWrites::default(),
+            comparisons: Comparisons::default(),
             forwarded: FastMap::default(),
             has_slow_syncs: false,
             behind_until: Time(0),
@@ -262,7 +262,7 @@ impl Node {
             self.run_turn(&mut Uncached);
             self.finish_step(&mut Uncached);
         }
-        self.site.flush();
+        self.flush();
         self.hand_out(out);
     }
 
@@ -465,8 +465,8 @@ impl Node {
                 return;
             };
             match local {
-                Local::Read(attempt, want) => self.on_read(Asker::new(self.site.id, attempt), None, &want, cache),
-                Local::ReadAndCompare(attempt, want, peers) => self.read_and_compare(attempt, want, &peers, cache),
+                Local::Read(attempt, want) => self.on_read(Asker::new(self.site.id, attempt), &want, cache),
+                Local::Compare(op, r, question) => self.compare(op, r, question, cache),
                 Local::Merge(write, records, space) => {
                     let asker = write.map(|attempt| Asker::new(self.site.id, attempt));
                     self.local_replica.merge(asker, records, space, &mut self.site, cache);
@@ -496,10 +496,8 @@ impl Node {
                 Local::Fold(key) => self.begin_fold(key),
                 Local::Event(op, event) => self.hand(op, event),
                 Local::Finished(origin, outcome) => self.answer(origin, outcome),
-                Local::FinishedAll(outcomes) => {
-                    for (origin, outcome) in outcomes {
-                        self.answer(origin, outcome);
-                    }
+                Local::ReadRecords(origin, command, deadline, is_disputed) => {
+                    self.read_records(origin, *command, deadline, is_disputed);
                 }
             }
         }

@@ -26,11 +26,11 @@ impl Node {
         // Repairs and delivered hints have the attempt 0.
         self.site.stats.peer_requests += match message {
             Message::Read(_)
-            | Message::ConditionalRead(..)
             | Message::Write(WriteRecords { attempt: 1.., .. })
             | Message::RelayWrite(_)
             | Message::RelayedWrite(..)
             | Message::Forward(_) => 1,
+            Message::Compare(compare) => compare.reads.len() as u64,
             Message::ReadBatch(batch) => batch.reads.len() as u64,
             _ => 0,
         };

@@ -49,7 +49,8 @@ impl Node {
         let mut needed = Needed::default();
         for local in &self.site.local {
             match local {
-                Local::Read(_, want) | Local::ReadAndCompare(_, want, _) => needed.add_read(want),
+                Local::Read(_, want) => needed.add_read(want),
+                Local::Compare(_, _, question) => needed.add_read(&question.want),
                 Local::Change(_, changes, ..) => needed.add(changes.iter().map(|(key, _)| key)),
                 _ => {}
             }
@@ -58,12 +59,18 @@ impl Node {
     }
 }
 
+pub(super) fn prefetch_for_reads<'a>(wants: impl Iterator<Item = &'a ReadWant>, cache: &dyn CachedRecords) {
+    let mut needed = Needed::default();
+    wants.for_each(|want| needed.add_read(want));
+    needed.tell(cache);
+}
+
 /// Prefetches for the items of a bundle.
 pub(super) fn prefetch_for(items: &[Message], cache: &dyn CachedRecords) {
     let mut needed = Needed::default();
     for item in items {
         match item {
-            Message::Read(read) | Message::ConditionalRead(read, _) => needed.add_read(&read.want),
+            Message::Read(read) => needed.add_read(&read.want),
             Message::Write(write) | Message::RelayWrite(write) | Message::RelayedWrite(_, write) => {
                 needed.add(write.records.iter().map(|(key, _)| key));
             }

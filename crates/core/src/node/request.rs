@@ -11,7 +11,7 @@ use crate::model::command::{Command, Request};
 use crate::model::storage::{CachedRecords, StoreReply};
 use crate::node::Node;
 use crate::protocol::effect::Outbox;
-use crate::protocol::message::Envelope;
+use crate::protocol::message::{Envelope, Message};
 use crate::site::local::Origin;
 
 impl Node {
@@ -22,8 +22,7 @@ impl Node {
         if let Some(Request { id, command }) = self.admit(request) {
             let deadline = self.deadline_of(&command);
             if self.begin_or_keep(Origin::Client(id), command, deadline) {
-                let full_at = self.site.commit_writes_max;
-                if !self.lone_writes.is_full_batch(full_at) && self.turn.len() != full_at {
+                if !self.is_turn_full() {
                     return self.hand_out(out);
                 }
                 self.run_turn(storage);
@@ -33,7 +32,7 @@ impl Node {
         self.hand_out(out);
     }
 
-    /// A step with `Input::Message`.
+    /// A step with `Input::Message`. One for the commands of clients leaves the timers to ticks.
     pub fn message(
         &mut self,
         now: Now,
@@ -43,8 +42,11 @@ impl Node {
         out: &mut Outbox,
     ) {
         self.enter(now, out);
+        let is_of_clients = is_of_clients(&envelope.message);
         self.on_message(from, envelope, storage);
-        self.run_timers();
+        if !is_of_clients {
+            self.run_timers();
+        }
         self.finish_step(storage);
         self.hand_out(out);
     }
@@ -74,7 +76,7 @@ impl Node {
         self.consistent.end_turn(Some(storage), &mut self.site);
         self.run_timers();
         self.finish_step(storage);
-        self.site.flush();
+        self.flush();
         self.hand_out(out);
     }
 
@@ -86,7 +88,7 @@ impl Node {
         self.enter(now, out);
         self.run_turn(storage);
         self.finish_step(storage);
-        self.site.flush();
+        self.flush();
         self.hand_out(out);
     }
 
@@ -111,4 +113,11 @@ impl Node {
         let timeout_ms = asked.unwrap_or(TIMEOUT_MS_DEFAULT).min(TIMEOUT_MS_MAX);
         self.site.now.time.plus_ms(u64::from(timeout_ms))
     }
+}
+
+fn is_of_clients(message: &Message) -> bool {
+    matches!(
+        message,
+        Message::Bundle(_) | Message::Compare(_) | Message::CompareReply(_)
+    )
 }

@@ -3,7 +3,9 @@
 use crate::available::coordinator::fold::Folding;
 use crate::available::coordinator::forward::Forwarding;
 use crate::available::coordinator::lifecycle::Meta;
+use crate::available::coordinator::replica_choice::Breadth;
 use crate::available::coordinator::validate::CheckedTarget;
+use crate::available::coordinator::view::View;
 use crate::available::coordinator::{Operation, put_checks, validate};
 use crate::available::eligibility::{can_stamp, is_able_to_stamp, rank};
 use crate::base::id::OpId;
@@ -33,18 +35,9 @@ impl Node {
             };
             return self.postponed.push((origin, Box::new(command), deadline));
         }
-        let operations_max = match origin {
-            Origin::Client(_) | Origin::Bulk(_) | Origin::Forwarder(..) => OPERATIONS_MAX,
-            // The items of an admitted batch are admitted too, as long as ids can tell them apart.
-            Origin::Child(..) | Origin::CoordinatorTask(..) | Origin::Part(..) | Origin::Nobody => usize::MAX,
-        };
-        let Some(id) = self.operations.reserve(operations_max) else {
-            self.site.stats.busy += 1;
-            let failure = Failure::refused(Cause::Busy { retry_after_ms: 100 });
-            self.site.finish(origin, Outcome::Failed(failure));
+        let Some(meta) = self.reserve_operation(origin, deadline) else {
             return;
         };
-        let meta = Meta { id, origin, deadline };
         let forward_to = match runs_at {
             RunsAt::Anywhere => self.plan_to_forward(&command),
             RunsAt::Here | RunsAt::Fallback => None,
@@ -55,7 +48,34 @@ impl Node {
             }
             None => Operation::start(meta, command, runs_at, &mut self.site),
         };
-        self.keep_operation(id, operation, deadline);
+        self.keep_operation(meta.id, operation, deadline);
+    }
+
+    /// Begins the round of a get or a view that its comparison has not settled.
+    pub(super) fn read_records(&mut self, origin: Origin, command: Command, deadline: Time, is_disputed: bool) {
+        let Some(meta) = self.reserve_operation(origin, deadline) else {
+            return;
+        };
+        let breadth = if is_disputed { Breadth::Near } else { Breadth::Quorum };
+        let view = View::start(meta, command, breadth, &mut self.site);
+        self.keep_operation(meta.id, view.map(Operation::View), deadline);
+    }
+
+    /// `None` if there are too many operations, which `origin` is told.
+    #[inline]
+    fn reserve_operation(&mut self, origin: Origin, deadline: Time) -> Option<Meta> {
+        let operations_max = match origin {
+            Origin::Client(_) | Origin::Bulk(_) | Origin::Forwarder(..) => OPERATIONS_MAX,
+            // The items of an admitted batch are admitted too, as long as ids can tell them apart.
+            Origin::Child(..) | Origin::CoordinatorTask(..) | Origin::Part(..) | Origin::Nobody => usize::MAX,
+        };
+        let Some(id) = self.operations.reserve(operations_max) else {
+            self.site.stats.busy += 1;
+            let failure = Failure::refused(Cause::Busy { retry_after_ms: 100 });
+            self.site.finish(origin, Outcome::Failed(failure));
+            return None;
+        };
+        Some(Meta { id, origin, deadline })
     }
 
     /// Changes when the shares of counters are closed and folded: a simulated counter gets only a few.

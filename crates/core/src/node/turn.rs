@@ -4,14 +4,17 @@
 use crate::base::time::Time;
 use crate::model::bucket::Mode;
 use crate::model::command::{Command, Get, Put, Target, UpdateKey, ViewKey};
+use crate::model::keyspace::{Update, Want};
 use crate::model::storage::CachedRecords;
 use crate::node::Node;
+use crate::node::prefetch::prefetch_for_reads;
 use crate::site::local::{Origin, RunsAt};
 
 /// The records of so many commands are prefetched at a time.
-pub(super) const PREFETCHED_COMMANDS: usize = 32;
-/// The end of a burst begins no more commands, a few milliseconds of work, so that heartbeats get a turn.
-const BURST_COMMANDS_MAX: usize = 1_024;
+const PREFETCHED_COMMANDS: usize = 32;
+/// The end of a burst begins no further command after those that name so many records. That is a few milliseconds of
+/// work, so that heartbeats get a turn.
+const BURST_RECORDS_MAX: usize = 1_024;
 
 #[derive(Debug)]
 pub(super) struct WaitingCommand {
@@ -29,14 +32,11 @@ impl Node {
             command,
             deadline,
         };
-        let Some(target) = target_of(&waiting.command).filter(|target| self.is_in_available_bucket(target)) else {
+        if !target_of(&waiting.command).is_some_and(|target| self.is_in_available_bucket(target)) {
             self.begin_waiting(waiting);
             return false;
-        };
-        match self.lone_write_key(&waiting.command, target) {
-            Some(key) => self.lone_writes.push(key, waiting),
-            None => self.turn.push_back(waiting),
         }
+        self.turn.push_back(waiting);
         true
     }
 
@@ -46,34 +46,76 @@ impl Node {
     }
 
     pub(super) fn waiting_commands(&self) -> usize {
-        self.turn.len() + self.lone_writes.len()
+        self.turn.len()
     }
 
     /// True if commands, messages or writes wait for the end of the burst.
     pub(super) fn is_in_burst(&self) -> bool {
-        self.waiting_commands() > 0 || self.site.has_unflushed()
+        self.waiting_commands() > 0 || self.comparisons.are_open() || self.site.has_unflushed()
+    }
+
+    /// True if the commands should begin now. Once an `MSET` has passed the count, or a command has several records,
+    /// all wait for the end of the burst, which bounds their work.
+    #[inline]
+    pub(super) fn is_turn_full(&self) -> bool {
+        let is_small = |waiting: &WaitingCommand| records_of(&waiting.command) == 1;
+        self.turn.len() == self.site.commit_writes_max && self.turn.iter().all(is_small)
+    }
+
+    fn commands_due(&self) -> usize {
+        let mut records = 0;
+        let fits = |waiting: &&WaitingCommand| {
+            let fits = records < BURST_RECORDS_MAX;
+            records += records_of(&waiting.command);
+            fits
+        };
+        self.turn.iter().take_while(fits).count()
     }
 
     /// Begins the commands that have waited. What is too much for one burst waits for the next, which is due at once.
     pub(super) fn run_turn(&mut self, cache: &mut dyn CachedRecords) {
-        let mut left = self.turn.len().min(BURST_COMMANDS_MAX);
+        let mut left = self.commands_due();
         while left > 0 {
             let count = left.min(PREFETCHED_COMMANDS);
             left -= count;
-            for _ in 0..count {
+            let commands = self.turn.iter().take(count);
+            let questions = Vec::from_iter(commands.map(|waiting| self.question_of(&waiting.command)));
+            prefetch_for_reads(questions.iter().flatten().map(|(question, _)| &question.want), cache);
+            for question in questions {
                 let waiting = self.turn.pop_front().expect("they were counted");
-                self.begin_waiting(waiting);
+                match question {
+                    Some(question) => self.begin_read(waiting, question, cache),
+                    None => self.begin_waiting(waiting),
+                }
             }
             self.prefetch_for_operations(cache);
             self.settle(cache);
         }
-        self.run_lone_writes(cache);
     }
 
     #[inline]
     pub(super) fn begin_waiting(&mut self, waiting: WaitingCommand) {
         self.begin(waiting.origin, waiting.command, waiting.deadline, RunsAt::Anywhere);
     }
+}
+
+/// How many records a command names, not counting the head beside fields.
+fn records_of(command: &Command) -> usize {
+    let fields = match command {
+        Command::Update(UpdateKey { update, .. }) => match update {
+            Update::HashSet(fields) | Update::HashSetEach(fields) => fields.len(),
+            Update::HashDel(names) | Update::SetAdd(names) | Update::SetAddEach(names) | Update::SetRemove(names) => {
+                names.len()
+            }
+            _ => 0,
+        },
+        Command::View(ViewKey {
+            want: Want::Fields(names),
+            ..
+        }) => names.len(),
+        _ => 0,
+    };
+    fields.max(1)
 }
 
 /// The key of a command on one key.

@@ -30,7 +30,7 @@ impl Message {
             {
                 2 * range.start.len()
             }
-            Self::Read(read) | Self::ConditionalRead(read, _) => read_bytes(read)?,
+            Self::Read(read) => read_bytes(read)?,
             Self::ReadReply(reply) if reply.answer.damaged.is_empty() => {
                 records_bytes(&reply.answer.records) + size_of_val(&reply.answer.cleared[..])
             }
@@ -44,7 +44,7 @@ impl Message {
                 Outcome::Updated(UpdateReply::Value(Some(value)), _) => value.len(),
                 _ => 0,
             },
-            Self::NotModified { .. } | Self::WriteReply(_) | Self::Refused(_) => 0,
+            Self::CompareReply(_) | Self::WriteReply(_) | Self::Refused(_) => 0,
             _ => return None,
         };
         (bytes <= ITEM_BYTES_MAX).then_some(bytes)

@@ -17,12 +17,12 @@ use crate::cluster::ring::RingEpoch;
 use crate::gossip::message::GossipMessage;
 use crate::model::causality::{Record, Timestamp};
 use crate::model::command::Command;
-use crate::model::digest::Digest;
 use crate::model::key::RecordKey;
 use crate::model::outcome::Outcome;
 use crate::model::read::{AnswerLimit, ReadWant};
-use crate::model::storage::{Generation, Kept, Range, Space};
+use crate::model::storage::{Generation, Range, Space};
 use crate::model::summary::Summary;
+use crate::protocol::comparison::{Compare, CompareReply};
 use crate::protocol::read_batch::{ReadBatch, ReadBatchReply};
 
 /// Whole records with their names.
@@ -47,13 +47,9 @@ pub enum Message {
     /// Asks a replica for records.
     Read(Read),
     ReadReply(ReadReply),
-    /// A read with the digest of the sender's own answer.
-    ConditionalRead(Read, u128),
-    /// The answer to a conditional read has the digest that the read has named.
-    NotModified {
-        op: OpId,
-        attempt: u16,
-    },
+    /// Asks a replica whether it would answer some reads as the sender does.
+    Compare(Compare),
+    CompareReply(CompareReply),
     /// Two or more short messages of clients' commands, all of one urgency.
     Bundle(Vec<Message>),
     /// Asks a replica for several records, as far as it has them in memory. Bundles replace it from 0.5.0 on.
@@ -132,8 +128,8 @@ impl Message {
             Self::Bundle(items) => items.first().map_or(Urgency::Client, Self::urgency),
             Self::Write(write) if write.op.is_none() => Urgency::Background,
             Self::Read(_)
-            | Self::ConditionalRead(..)
-            | Self::NotModified { .. }
+            | Self::Compare(_)
+            | Self::CompareReply(_)
             | Self::Write(_)
             | Self::RelayWrite(_)
             | Self::RelayedWrite(..)
@@ -155,7 +151,7 @@ impl Message {
     pub(crate) fn is_for_introduced(&self) -> bool {
         match self {
             Self::Read(_)
-            | Self::ConditionalRead(..)
+            | Self::Compare(_)
             | Self::Write(_)
             | Self::RelayWrite(_)
             | Self::RelayedWrite(..)
@@ -168,7 +164,7 @@ impl Message {
             | Self::Consistent(_) => true,
             Self::Forward(_)
             | Self::Bundle(_)
-            | Self::NotModified { .. }
+            | Self::CompareReply(_)
             | Self::Cluster(_)
             | Self::ReadReply(_)
             | Self::ReadBatchReply(_)
@@ -195,13 +191,14 @@ impl Message {
                 batched = &batch.writes;
                 None
             }
-            Self::Read(read) | Self::ConditionalRead(read, _) => Some(Some(read.op)),
+            Self::Read(read) => Some(Some(read.op)),
+            Self::Compare(compare) => Some(Some(compare.op)),
             Self::ReadBatch(batch) => Some(Some(batch.op)),
             Self::Write(write) | Self::RelayWrite(write) => Some(write.op),
             Self::Forward(forward) => Some(Some(forward.op)),
             Self::Pull(pull) => Some(Some(pull.op)),
             Self::ReadReply(_)
-            | Self::NotModified { .. }
+            | Self::CompareReply(_)
             | Self::RelayedWrite(..)
             | Self::Bundle(_)
             | Self::ReadBatchReply(_)
@@ -229,14 +226,15 @@ impl Message {
     #[must_use]
     pub fn attempt(&self) -> u16 {
         match self {
-            Self::Read(read) | Self::ConditionalRead(read, _) => read.attempt,
-            Self::NotModified { attempt, .. } => *attempt,
+            Self::Read(read) => read.attempt,
             Self::ReadReply(reply) => reply.attempt,
             Self::Write(write) | Self::RelayWrite(write) | Self::RelayedWrite(_, write) => write.attempt,
             Self::WriteReply(reply) => reply.attempt,
             Self::WriteBatch(_) | Self::WriteBatchReply(_) => BATCHED_ATTEMPT,
             Self::Refused(refused) => refused.attempt,
             Self::ReadBatch(_)
+            | Self::Compare(_)
+            | Self::CompareReply(_)
             | Self::Bundle(_)
             | Self::ReadBatchReply(_)
             | Self::Forward(_)
@@ -343,24 +341,6 @@ impl ReadAnswer {
     #[must_use]
     pub(crate) fn is_plain(&self) -> bool {
         self.damaged.is_empty() && !self.rebuilding && self.withheld_bytes == 0 && self.summary.is_none()
-    }
-
-    /// A digest of all that a [plain](Self::is_plain) answer says; `None` for any other.
-    #[must_use]
-    pub(crate) fn digest(&self) -> Option<u128> {
-        if !self.is_plain() {
-            return None;
-        }
-        let mut digest = Digest::default();
-        digest.add_highest(self.highest);
-        digest.add_end(self.complete_up_to.as_deref());
-        for &(partition, _, at) in &self.cleared {
-            digest.add_clear(partition, at);
-        }
-        for (key, record) in &self.records {
-            digest.add_record(key, Kept::Decoded(record));
-        }
-        Some(digest.0)
     }
 
     fn end_before(&mut self, at: usize) {

@@ -3,7 +3,8 @@
 
 use crate::base::id::NodeId;
 use crate::model::key::RecordKey;
-use crate::model::outcome::Outcome;
+use crate::model::outcome::{Answered, Outcome};
+use crate::protocol::comparison::CompareReply;
 use crate::protocol::message::{ReadAnswer, Refusal, WriteResult};
 use crate::site::change::Changed;
 
@@ -12,8 +13,10 @@ use crate::site::change::Changed;
 pub enum Event {
     /// A replica answered a read: which node, which of the operation's reads, what it holds.
     Read(NodeId, u16, ReadAnswer),
-    /// A replica's answer to this read of the operation equals that of the local replica.
-    NotModified(NodeId, u16),
+    /// The end of the comparison that the operation has asked for.
+    Compared(Compared),
+    /// A peer has answered a comparison.
+    CompareReply(NodeId, CompareReply),
     /// A replica answered a write: which node, which of the operation's writes, how.
     Wrote(NodeId, u16, WriteResult),
     /// The local replica made the changes asked for; they are not durable yet.
@@ -36,4 +39,19 @@ pub enum Event {
     Check,
     /// Its time is up.
     Deadline,
+}
+
+/// What a comparison has found for one read.
+#[derive(Clone, PartialEq, Debug)]
+pub enum Compared {
+    /// A quorum has this answer. `is_range` is false if only named records were read.
+    Agreed {
+        answer: ReadAnswer,
+        is_range: bool,
+        answered: Answered,
+    },
+    /// A replica holds something else, or has not answered.
+    Disputed,
+    /// A replica can't answer from memory, or this node is no replica.
+    Unknown,
 }

@@ -30,20 +30,10 @@ struct Queued {
 #[derive(Debug)]
 struct Queue {
     holder: OpId,
-    /// The holder has written all that it will, and only waits for its commit.
-    is_shared: bool,
     waiters: VecDeque<Queued>,
 }
 
 impl Queue {
-    fn of(holder: OpId, is_shared: bool) -> Self {
-        Self {
-            holder,
-            is_shared,
-            waiters: VecDeque::new(),
-        }
-    }
-
     fn waiter_of(&mut self, op: OpId) -> Option<&mut Queued> {
         self.waiters.iter_mut().find(|waiter| waiter.waiting.op == op)
     }
@@ -67,26 +57,9 @@ impl KeyLocks {
             });
             return false;
         }
-        self.queues.insert(group.clone(), Queue::of(op, false));
+        let waiters = VecDeque::new();
+        self.queues.insert(group.clone(), Queue { holder: op, waiters });
         true
-    }
-
-    /// True if no update reads the key or waits for it, although the commits of some may be under way.
-    #[must_use]
-    pub(crate) fn may_share(&self, group: &[u8]) -> bool {
-        (self.queues.get(group)).is_none_or(|queue| queue.is_shared && queue.waiters.is_empty())
-    }
-
-    /// Gives the lock to an update that has built on the latest records and asked for its commit. It takes over from
-    /// any earlier one, whose commit comes first. Other updates wait, because their scans would miss what is not
-    /// committed yet. Its deadline ends the lock too, so it must not be earlier than theirs; all `HSET`s have the same
-    /// timeout and begin in order.
-    pub(crate) fn share(&mut self, group: Bytes, op: OpId) {
-        debug_assert!(
-            self.may_share(&group),
-            "sharing a lock displaces no reader and no waiter"
-        );
-        self.queues.insert(group, Queue::of(op, true));
     }
 
     /// The waiters that are not coalesced, in arrival order.
@@ -127,10 +100,7 @@ impl KeyLocks {
         queue.waiters.retain(|waiter| !waiter.is_coalesced);
         let next = queue.waiters.pop_front().map(|waiter| waiter.waiting.op);
         match next {
-            Some(next) => {
-                queue.holder = next;
-                queue.is_shared = false;
-            }
+            Some(next) => queue.holder = next,
             None => drop(self.queues.remove(group)),
         }
         next

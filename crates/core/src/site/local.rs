@@ -4,14 +4,14 @@
 
 use std::sync::Arc;
 
-use smallvec::SmallVec;
-
 use crate::base::id::{NodeId, OpId, RequestId};
 use crate::base::time::Time;
 use crate::model::causality::Record;
 use crate::model::command::Command;
 use crate::model::key::RecordKey;
 use crate::model::outcome::Outcome;
+use crate::model::question::Question;
+use crate::model::quorum::QuorumSize;
 use crate::model::read::ReadWant;
 use crate::model::storage::Space;
 use crate::protocol::message::{Attempt, Refusal};
@@ -54,8 +54,8 @@ pub enum RunsAt {
 pub enum Local {
     /// A local operation asks the local replica to read.
     Read(Attempt, ReadWant),
-    /// The same, and then these peers are asked. If the local answer is there at once, their read is conditional.
-    ReadAndCompare(Attempt, ReadWant, SmallVec<[NodeId; 3]>),
+    /// A local operation asks whether a quorum of this size agrees with the local replica.
+    Compare(OpId, QuorumSize, Question),
     /// A local operation asks the local replica to merge records; nobody waits if there is no operation.
     Merge(Option<Attempt>, Vec<(RecordKey, Arc<Record>)>, Space),
     /// A local operation asks the local replica to make and commit changes, by its deadline.
@@ -66,12 +66,12 @@ pub enum Local {
     StampFor(NodeId, Attempt, RecordKey, Box<PutToStamp>),
     /// Begin a command, with this deadline. Its outcome goes to the `Origin`.
     Begin(Origin, Box<Command>, Time, RunsAt),
+    /// Begin a get or a view whose comparison has not settled it. If true, a replica has disputed the local answer.
+    ReadRecords(Origin, Box<Command>, Time, bool),
     /// Fold the old shares of this counter.
     Fold(RecordKey),
     /// Another replica is to run a command that had no effect here, for this reason.
     HandOver(Refusal, Origin, Box<Command>, Time),
     /// An operation is over: answer whoever asked for it.
     Finished(Origin, Outcome),
-    /// Several commands of one operation are over.
-    FinishedAll(Vec<(Origin, Outcome)>),
 }

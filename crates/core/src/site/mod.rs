@@ -530,10 +530,6 @@ impl Site {
         self.local.push_back(Local::Finished(origin, outcome));
     }
 
-    pub(crate) fn finish_all(&mut self, outcomes: Vec<(Origin, Outcome)>) {
-        self.local.push_back(Local::FinishedAll(outcomes));
-    }
-
     /// Queues an event for an operation, to be delivered before this step ends.
     pub(crate) fn notify(&mut self, op: OpId, event: Event) {
         self.local.push_back(Local::Event(op, event));

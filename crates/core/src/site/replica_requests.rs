@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use smallvec::SmallVec;
 
-use crate::base::features;
 use crate::base::id::{Epoch, NodeId};
 use crate::base::limits::SHORT_ANSWER_BYTES_MAX;
 use crate::base::mutants::{Mutant, active};
@@ -35,38 +34,17 @@ impl Site {
             self.local.push_back(Local::Read(attempt, want.clone()));
         }
         let peers = self.peers_among(to);
-        if !peers.is_empty() {
-            self.ask_peers_to_read(&peers, attempt, want.clone(), None);
+        if peers.is_empty() {
+            return;
         }
-    }
-
-    /// Like [`Self::ask_reads`], but a peer that holds what the local replica does may send `Event::NotModified`.
-    pub(crate) fn ask_reads_conditionally(&mut self, to: &[NodeId], attempt: Attempt, want: &ReadWant) {
-        if to.len() < 2 || !to.contains(&self.id) || !self.has_feature(features::RELEASE_0_5) {
-            return self.ask_reads(to, attempt, want);
-        }
-        let attempt = self.as_planned(attempt, |routing| routing.epoch_of(want));
-        let peers = self.peers_among(to);
-        self.local
-            .push_back(Local::ReadAndCompare(attempt, want.clone(), peers));
-    }
-
-    /// Sends a read, which is conditional if it has the digest of the local answer.
-    pub(crate) fn ask_peers_to_read(
-        &mut self,
-        peers: &[NodeId],
-        attempt: Attempt,
-        want: ReadWant,
-        digest: Option<u128>,
-    ) {
         let Attempt { op, number, epoch } = attempt;
         // How long a long range takes says more of its length than of the peer.
-        let is_timed = match &want {
+        let is_timed = match want {
             ReadWant::Records { .. } => true,
             ReadWant::Range { summary, .. } => summary.is_none() && want.bytes_max() <= SHORT_ANSWER_BYTES_MAX,
         };
         if is_timed {
-            for &node in peers {
+            for &node in &peers {
                 self.circuits.on_asked(node, op, number, self.now.time);
             }
         }
@@ -74,13 +52,9 @@ impl Site {
             op,
             attempt: number,
             epoch,
-            want,
+            want: want.clone(),
         };
-        let message = match digest {
-            Some(digest) => Message::ConditionalRead(read, digest),
-            None => Message::Read(read),
-        };
-        self.send(peers, message);
+        self.send(&peers, Message::Read(read));
     }
 
     fn peers_among(&self, nodes: &[NodeId]) -> SmallVec<[NodeId; 3]> {

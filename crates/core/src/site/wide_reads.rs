@@ -24,7 +24,14 @@ impl Default for WideReads {
 }
 
 impl WideReads {
-    /// True if a read that begins now is wide.
+    /// True if the next read is to be wide.
+    #[inline]
+    pub(crate) fn is_due(&self, now: Time) -> bool {
+        let taken = if now >= self.second_ends_at { 0 } else { self.taken };
+        taken < self.per_second
+    }
+
+    /// Counts a read that begins now, and returns true if it is wide.
     pub(crate) fn take(&mut self, now: Time) -> bool {
         if now >= self.second_ends_at {
             self.second_ends_at = now.plus_ms(1_000);

@@ -81,14 +81,21 @@ fn a_full_batch_does_not_wait_for_the_tick() {
 #[test]
 fn writes_of_several_records_wait_for_a_tick_which_leaves_what_is_too_much_work_for_the_next() {
     let (mut cluster, node) = Cluster::new(1).with_first_node();
+    // The first write also stores a mark of the clock, whose answer would end another burst.
+    cluster.ask_within_turn(node, set("first", "v", None));
     let hsets = (0..1_250).map(|number| hset(&format!("key {number}"), &["a", "b"]));
     let ids = Vec::from_iter(hsets.map(|hset| cluster.add_to_turn(node, hset)));
     let answered = |cluster: &Cluster| ids.iter().filter(|id| cluster.is_answered(**id)).count();
     assert_eq!(answered(&cluster), 0);
     cluster.stalled = vec![node];
     cluster.step(node, Input::Tick);
-    cluster.sync_first(node);
-    assert_eq!(answered(&cluster), 1_024);
+    assert_eq!(cluster.nodes[&node].next_deadline(), cluster.now.time);
+    assert_eq!(
+        cluster.records_unsynced(node),
+        512 * 3,
+        "each has a head and two fields"
+    );
+    cluster.stalled.clear();
     cluster.sync(node);
     assert!(ids.iter().all(|id| number(cluster.outcome(*id)) == 2));
 }
@@ -165,7 +172,7 @@ fn a_record_that_is_not_at_hand_is_loaded_at_either_end() {
 }
 
 #[test]
-fn a_lone_replica_computes_the_same_hsets_in_a_batch_as_one_by_one() {
+fn hsets_give_the_same_with_and_without_a_cache() {
     let commands = [
         hset("hash", &["a"]),
         hset("hash", &["a", "b", "b"]),
@@ -193,7 +200,7 @@ fn a_lone_replica_computes_the_same_hsets_in_a_batch_as_one_by_one() {
 
 /// The `DEL` scans the store, which does not show the fields before their commit.
 #[test]
-fn hsets_build_on_each_other_before_their_commit_and_another_update_waits_for_them() {
+fn updates_of_one_key_keep_their_order_while_a_commit_waits() {
     let (mut cluster, node) = Cluster::new(1).with_first_node();
     cluster.stalled = vec![node];
     let before = cluster.commits;
@@ -211,7 +218,7 @@ fn hsets_build_on_each_other_before_their_commit_and_another_update_waits_for_th
 }
 
 #[test]
-fn lone_writes_share_an_operation_only_within_one_bucket_and_one_deadline() {
+fn writes_that_share_a_commit_keep_their_own_deadlines() {
     let mut buckets = Bucket::initial();
     buckets.push(Bucket {
         durability: Durability::Buffered,

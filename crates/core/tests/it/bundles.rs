@@ -134,7 +134,7 @@ fn beside_earlier_releases_only_their_messages_are_sent() {
         let puts = of_each_key(|key| put(REDIS, key, "v", None, all()));
         for commands in [puts, of_each_key(|key| get(REDIS, key, all()))] {
             let (messages, _) = run(&mut cluster, commands);
-            let is_new = |message: &Message| matches!(message, Message::Bundle(_) | Message::ConditionalRead(..));
+            let is_new = |message: &Message| matches!(message, Message::Bundle(_) | Message::Compare(_));
             assert!(!messages.iter().any(is_new));
             assert_eq!(messages.len(), messages_expected);
         }

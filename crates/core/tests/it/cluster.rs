@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
+use bytes::BytesMut;
 use torc_core::base::features;
 use torc_core::base::id::{BucketId, NodeId, Place, RequestId, Token};
 use torc_core::base::time::{Now, Time, Wall};
@@ -22,6 +23,7 @@ use torc_core::protocol::anti_entropy::AntiEntropyMessage;
 use torc_core::protocol::effect::{Effect, Input, Notice, Outbox};
 use torc_core::protocol::message::{Envelope, Message};
 use torc_core::protocol::tombstone_gc::GcMessage;
+use torc_core::protocol::wire;
 use torc_core::protocol::work::{PaceChange, Work};
 
 pub use crate::ask::{delete, get, items, keys, put, target};
@@ -52,6 +54,8 @@ pub struct Cluster {
     pub has_caches: bool,
     /// How many commits of records the disks have been asked for.
     pub commits: usize,
+    /// How many messages the nodes have sent and their bytes, if they are counted.
+    pub traffic: Option<(usize, usize)>,
     /// Every message arrives twice.
     pub repeats: bool,
     /// An answer arrives 20 ms after what it answers, and not at once.
@@ -140,6 +144,7 @@ impl Cluster {
             down: Vec::new(),
             has_caches: true,
             commits: 0,
+            traffic: None,
             repeats: false,
             is_slow: false,
             silent: Vec::new(),
@@ -232,6 +237,15 @@ impl Cluster {
         let (id, token, op) = self.unanswered.remove(at);
         let reply = self.store(id, op);
         self.step(id, Input::Stored { token, reply });
+    }
+
+    /// How many records a stalled disk has been asked to commit.
+    pub fn records_unsynced(&self, node: NodeId) -> usize {
+        let records = |(asker, _, op): &(NodeId, Token, StoreOp)| match op {
+            StoreOp::Commit { writes, .. } if *asker == node => writes.len(),
+            _ => 0,
+        };
+        self.unanswered.iter().map(records).sum()
     }
 
     /// Takes the messages for a node off the wire, to be delivered later.
@@ -388,9 +402,8 @@ impl Cluster {
 
     /// Reads that have not been delivered yet.
     pub fn reads_on_the_wire(&self) -> usize {
-        let is_read = |item: &&Message| matches!(item, Message::Read(_) | Message::ConditionalRead(..));
         let all = self.wire.iter().flat_map(|(.., envelope)| items(&envelope.message));
-        all.filter(is_read).count()
+        all.map(reads_in).sum()
     }
 
     /// As [`Self::ask`], but no time passes.
@@ -528,6 +541,12 @@ impl Cluster {
         while let Some(effect) = out.pop() {
             match effect {
                 Effect::Send { to, envelope } => {
+                    if let Some((messages, bytes)) = &mut self.traffic {
+                        let mut encoded = BytesMut::new();
+                        wire::encode(&envelope, &mut encoded).expect("it can be sent");
+                        *messages += to.len();
+                        *bytes += to.len() * encoded.len();
+                    }
                     for node in to {
                         self.wire.push_back((id, node, envelope.clone()));
                     }
@@ -575,7 +594,7 @@ impl Cluster {
                 matches!(
                     item,
                     Message::ReadReply(_)
-                        | Message::NotModified { .. }
+                        | Message::CompareReply(_)
                         | Message::ReadBatchReply(_)
                         | Message::WriteReply(_)
                         | Message::WriteBatchReply(_)
@@ -599,5 +618,13 @@ impl Cluster {
                 self.step(to, Input::Message { from, envelope });
             }
         }
+    }
+}
+
+/// How many reads an item asks for.
+pub fn reads_in(item: &Message) -> usize {
+    match item {
+        Message::Compare(compare) => compare.reads.len(),
+        item => usize::from(matches!(item, Message::Read(_))),
     }
 }

@@ -50,4 +50,5 @@ mod silent_replicas;
 mod stores;
 mod superseded_updates;
 mod tombstone_gc;
+mod upkeep_costs;
 mod walks;

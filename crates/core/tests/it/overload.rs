@@ -246,7 +246,7 @@ fn update_that_writes(cluster: &mut Cluster) -> (NodeId, torc_core::base::id::Re
     loop {
         for (from, to, envelope) in &cluster.wire {
             match &envelope.message {
-                Message::Read(read) | Message::ConditionalRead(read, _) if *from == node => read_attempt = read.attempt,
+                Message::Read(read) if *from == node => read_attempt = read.attempt,
                 Message::Write(write) if *from == node => {
                     let op = write.op.expect("somebody waits");
                     return (node, request, *to, op, [read_attempt, write.attempt]);

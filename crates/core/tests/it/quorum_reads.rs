@@ -7,7 +7,7 @@ use torc_core::model::quorum::QuorumSize;
 use torc_core::protocol::effect::Input;
 use torc_core::protocol::message::Message;
 
-use crate::cluster::{Cluster, DEFAULT, REDIS, delete, get, items, put};
+use crate::cluster::{Cluster, DEFAULT, REDIS, delete, get, items, put, reads_in};
 
 const ALL: Options = with(Some(QuorumSize::All));
 const USUAL: Options = with(None);
@@ -76,7 +76,8 @@ fn the_first_hundred_reads_of_a_second_ask_all_replicas_and_later_bursts_take_tu
             let reads_at = |peer| {
                 let messages = cluster.wire.iter().filter(|(_, to, _)| *to == peer);
                 messages
-                    .map(|(.., envelope)| items(&envelope.message).len())
+                    .flat_map(|(.., envelope)| items(&envelope.message))
+                    .map(reads_in)
                     .sum::<usize>()
             };
             let mut reads = [cluster.names[1], cluster.names[2]].map(reads_at);
@@ -96,7 +97,7 @@ fn a_replica_that_agrees_with_the_coordinator_sends_no_record() {
     let id = begin_get(&mut cluster, node, USUAL);
     let (from, to, envelope) = cluster.wire.pop_front().expect("a read");
     cluster.step(to, Input::Message { from, envelope });
-    assert!(cluster.wire.len() == 1 && matches!(cluster.wire[0].2.message, Message::NotModified { .. }));
+    assert!(cluster.wire.len() == 1 && matches!(cluster.wire[0].2.message, Message::CompareReply(_)));
     cluster.deliver();
     assert_eq!(value(&mut cluster, id), "old");
 }

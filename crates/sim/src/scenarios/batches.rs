@@ -1,5 +1,5 @@
 //! Short forms of requests and answers, each of which must say all that the long form would: a batch of
-//! acknowledgements, a read of the fewest replicas or from the cache, and the answer "not modified".
+//! acknowledgements, a read of the fewest replicas or from the cache, and a comparison.
 
 use bytes::Bytes;
 use torc_core::base::features;
@@ -18,7 +18,7 @@ use crate::world::disk::SyncMode;
 const BEHIND: usize = 0;
 const AHEAD: usize = 1;
 const THIRD: usize = 2;
-/// A simulated disk has only some records at hand, and a read of any other is not conditional.
+/// A simulated disk has only some records at hand, and a read of any other is not compared.
 const KEYS: usize = 12;
 
 /// A put must win over one that was acknowledged before it began, also at a node that has missed that one and whose
@@ -47,7 +47,7 @@ pub(crate) fn a_later_put_is_stamped_below_an_earlier_one(seed: u64) {
 /// A quorum read shows a put that a quorum has acknowledged, also at the replica that has missed it.
 pub(crate) fn the_reader_has_missed_a_put(seed: u64) {
     let bucket = Bucket::available(BucketId(1), BUCKET, Conflict::Lww);
-    let mut fixture = Fixture::with_bucket(seed, 3, bucket);
+    let mut fixture = Fixture::with_setup(seed, 3, bucket, |setup| setup.wide_reads_per_second = 0);
     fixture.is_strict = false;
     for key in (0..KEYS).map(|number| Bytes::from(number.to_string())) {
         put(&mut fixture, AHEAD, &key, "earlier", Ttl::Never, &[]);
@@ -59,7 +59,7 @@ pub(crate) fn the_reader_has_missed_a_put(seed: u64) {
 /// The replicas hold the same record, but the reader has missed the FLUSHDB that hides it at the others.
 pub(crate) fn the_reader_has_missed_a_clear(seed: u64) {
     let bucket = Bucket::available(BucketId(1), BUCKET, Conflict::Lww);
-    let mut fixture = Fixture::with_bucket(seed, 3, bucket);
+    let mut fixture = Fixture::with_setup(seed, 3, bucket, |setup| setup.wide_reads_per_second = 0);
     fixture.is_strict = false;
     for key in (0..KEYS).map(|number| Bytes::from(number.to_string())) {
         put(&mut fixture, AHEAD, &key, "cleared", Ttl::Never, &[]);
@@ -70,6 +70,23 @@ pub(crate) fn the_reader_has_missed_a_clear(seed: u64) {
         let outcome = fixture.ask(AHEAD, Command::Clear(clear), &[BEHIND]);
         assert!(outcome.is_some_and(|outcome| !matches!(outcome, Outcome::Failed(_))));
         assert_eq!(get(&mut fixture, BEHIND, &key), None);
+    }
+}
+
+/// A read of all replicas shows a put that one of them has, although the other peer confirms the reader's answer first.
+pub(crate) fn one_of_two_peers_differs(seed: u64) {
+    let bucket = Bucket::available(BucketId(1), BUCKET, Conflict::Lww);
+    let mut fixture = Fixture::with_bucket(seed, 3, bucket);
+    fixture.is_strict = false;
+    fixture.world.network.slow_down(AHEAD, 2_000);
+    for key in (0..KEYS).map(|number| Bytes::from(number.to_string())) {
+        let put = fixture.to_write_with(Some("value"), QuorumSize::One, |put| put.target.key = key.clone());
+        assert!(matches!(
+            fixture.ask(AHEAD, put, &[BEHIND, THIRD]),
+            Some(Outcome::Written(_))
+        ));
+        let found = get_at(&mut fixture, BEHIND, &key, QuorumSize::All);
+        assert_eq!(found.as_deref(), Some(&b"value"[..]));
     }
 }
 
@@ -118,9 +135,13 @@ pub(crate) fn a_field_waits_for_its_sync(seed: u64) {
     }
 }
 
-/// The value that a host reads within 50 ms.
 fn get(fixture: &mut Fixture, host: usize, key: &Bytes) -> Option<Bytes> {
-    let Command::Get(mut get) = fixture.to_read(QuorumSize::Quorum) else {
+    get_at(fixture, host, key, QuorumSize::Quorum)
+}
+
+/// The value that a host reads within 50 ms.
+fn get_at(fixture: &mut Fixture, host: usize, key: &Bytes, r: QuorumSize) -> Option<Bytes> {
+    let Command::Get(mut get) = fixture.to_read(r) else {
         unreachable!("it makes a get")
     };
     get.target.key = key.clone();

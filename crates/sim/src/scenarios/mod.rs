@@ -76,6 +76,7 @@ const SCENARIOS: &[(&str, Scenario)] = named![
     batches::a_field_waits_for_its_sync,
     batches::a_later_put_is_stamped_below_an_earlier_one,
     batches::a_replica_hears_no_reads,
+    batches::one_of_two_peers_differs,
     batches::the_reader_has_missed_a_clear,
     batches::the_reader_has_missed_a_put,
     bulk::an_import_meets_a_busy_replica,

@@ -95,7 +95,7 @@ pub(crate) fn a_former_fallback_is_restored_just_before_a_collection(seed: u64) 
     fixture.world.pause_work(TARGET, Work::Hints, false);
     fixture.move_to(&[A, B]);
     fixture.ask(A, fixture.to_write(None, All), &[]);
-    collect_for(&mut fixture, TOO_SOON_S);
+    collect_for(&mut fixture, TOO_SOON_S + 20);
     fixture.world.kill(TARGET, Death::Restore, 0);
     fixture.until(|fixture| fixture.world.hosts[TARGET].node.is_some());
     fixture.world.pause_work(TARGET, Work::Hints, true);
@@ -103,9 +103,10 @@ pub(crate) fn a_former_fallback_is_restored_just_before_a_collection(seed: u64) 
         let node = fixture.node(TARGET);
         !node.is_settling() && node.ring().cluster().epoch() == fixture.cluster().epoch()
     });
-    fixture.world.network.slow_down(TARGET, (THEN_S + 10) * 1_000_000);
+    fixture.pass_ms(100);
+    fixture.world.network.slow_down(TARGET, 55_000_000);
     fixture.world.pause_work(TARGET, Work::Hints, false);
-    collect_for(&mut fixture, THEN_S);
+    collect_for(&mut fixture, 50);
     assert!(!fixture.holds(A), "not collected");
     fixture.world.network.slow_down(TARGET, 0);
     fixture.pass_ms(20_000);

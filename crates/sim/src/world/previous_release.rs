@@ -62,8 +62,8 @@ fn needed_feature(message: &Message) -> Option<u64> {
         | Message::Presence(RegistryMessage::AskRoom)
         | Message::Consistent(ConsistentMessage::Quiescent(_)) => Some(features::UPKEEP),
         Message::Bundle(_)
-        | Message::ConditionalRead(..)
-        | Message::NotModified { .. }
+        | Message::Compare(_)
+        | Message::CompareReply(_)
         | Message::StepAside(_)
         | Message::RelayWrite(_)
         | Message::RelayedWrite(..) => Some(features::RELEASE_0_5),

@@ -161,8 +161,9 @@ fn kind_of(message: &Message) -> u64 {
         Message::Bundle(items) => items
             .iter()
             .fold(20, |kinds, item| kinds.rotate_left(1) ^ kind_of(item)),
-        Message::NotModified { op, .. } => 2 ^ (op.0 << 4),
-        Message::Read(read) | Message::ConditionalRead(read, _) => 1 ^ (read.op.0 << 4),
+        Message::Compare(compare) => 1 ^ (compare.op.0 << 4),
+        Message::CompareReply(reply) => 2 ^ (reply.op.0 << 4),
+        Message::Read(read) => 1 ^ (read.op.0 << 4),
         Message::ReadReply(reply) => 2 ^ (reply.op.0 << 4),
         Message::Write(write) | Message::RelayWrite(write) | Message::RelayedWrite(_, write) => {
             3 ^ (write.op.map_or(0, |op| op.0) << 4)

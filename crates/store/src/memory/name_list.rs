@@ -6,7 +6,7 @@
 //! ```
 
 /// A key with more records has no list.
-pub(crate) const NAMES_MAX: usize = 64;
+pub(crate) const NAMES_MAX: usize = 256;
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct NameList<'a>(pub(super) &'a [u8]);

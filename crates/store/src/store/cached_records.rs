@@ -87,14 +87,15 @@ impl AtHand for Store {
         range: &Range,
         class: StorageClass,
         size: PageSize,
-        visit: &mut dyn FnMut(&RecordKey, &[u8]),
+        visit: &mut dyn FnMut(&RecordKey, Kept<'_>),
     ) -> Option<Option<Bytes>> {
         if class == StorageClass::Memory || self.shared.is_out_of_service() {
             return None;
         }
         let (head, end) = head_and_end(range)?;
         let next = self.visit_cached((&head, end), size, |key, kept| {
-            stored_form(kept).map(|stored| visit(key, stored))
+            visit(key, kept);
+            Some(())
         })?;
         self.cache_hits += 1;
         Some(next)

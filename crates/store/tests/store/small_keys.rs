@@ -7,7 +7,7 @@ use proptest::prelude::*;
 use torc_core::model::bucket::{Durability, StorageClass};
 use torc_core::model::causality::codec;
 use torc_core::model::key::RecordKey;
-use torc_core::model::storage::{CachedRecords, PageSize, Range, ScanPage, StoreOp, Write};
+use torc_core::model::storage::{CachedRecords, Kept, PageSize, Range, ScanPage, StoreOp, Write};
 
 use crate::harness::{BUCKET, Dir, Tested, commit, key, record, write};
 
@@ -29,7 +29,13 @@ fn page(tested: &mut Tested, number: u64, records_max: u32) -> Option<ScanPage> 
     let bytes_max = 1 << 20;
     let size = PageSize { records_max, bytes_max };
     let mut lent = Vec::new();
-    let mut visit = |key: &RecordKey, stored: &[u8]| lent.push((key.clone(), stored.to_vec()));
+    let mut visit = |key: &RecordKey, kept: Kept<'_>| {
+        let stored = match kept {
+            Kept::Encoded(stored) => stored.to_vec(),
+            Kept::Decoded(record) => codec::encode(record),
+        };
+        lent.push((key.clone(), stored));
+    };
     let next = tested.store.lend_page(&range, StorageClass::Disk, size, &mut visit);
     let misses = tested.store.stats().cache_misses;
     let page = tested.store.page_at_hand(&range, StorageClass::Disk, size)?;

@@ -175,7 +175,8 @@ impl Exchange {
             Event::Changed(_)
             | Event::Forwarded(..)
             | Event::PeerDown(_)
-            | Event::NotModified(..)
+            | Event::Compared(_)
+            | Event::CompareReply(..)
             | Event::LockGranted
             | Event::Coalesced(_)
             | Event::Child(..)

@@ -250,7 +250,8 @@ impl AntiEntropy {
                     };
                     self.op = self.op.wrapping_add(1 << 32);
                     let mut exchange = Exchange::new(peer, group, partitions, OpId(self.op), site);
-                    exchange.descent.is_last_check = site.missed.names_for(peer) >= FAR_BEHIND_NAMES;
+                    let is_far_behind = self.is_second_half || site.missed.names_for(peer) >= FAR_BEHIND_NAMES;
+                    exchange.descent.is_last_check = is_far_behind;
                     self.exchange = Some(exchange);
                 }
             }

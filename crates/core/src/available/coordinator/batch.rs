@@ -22,7 +22,7 @@ use crate::site::memory_budget::Reservation;
 
 /// Most items that run at a time: enough for a disk to sync many at once, and about a millisecond of work for each node
 /// involved. Other requests queue behind them at every node they pass.
-const ITEMS_MAX: usize = 32;
+const ITEMS_MAX: usize = 128;
 /// Most partitions cleared at a time: the first clear of a partition reads its records at every replica.
 const CLEARS_MAX: usize = 8;
 

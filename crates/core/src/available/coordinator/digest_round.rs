@@ -92,7 +92,7 @@ impl DigestRound {
         } else {
             None
         };
-        let mut others = ranked(replicas, range, site);
+        let mut others = ranked(replicas, range, detail, site);
         let lister = (!others.is_empty()).then(|| others.remove(0))?;
         let mut spares = SmallVec::new();
         if site.now.time >= site.summaries_late_until {
@@ -161,7 +161,8 @@ impl DigestRound {
             | Event::Wrote(..)
             | Event::Changed(_)
             | Event::Forwarded(..)
-            | Event::NotModified(..)
+            | Event::Compared(_)
+            | Event::CompareReply(..)
             | Event::LockGranted
             | Event::Coalesced(_)
             | Event::Child(..) => {}
@@ -237,16 +238,9 @@ impl DigestRound {
         }
         let verdict = self.agreed.verdict();
         if verdict == Verdict::Reached
-            && let Some((mut answer, summary)) = self.listed.take()
+            && let Some((answer, summary)) = self.listed.take()
         {
-            answer.cleared.sort_unstable();
-            let merged = Merged {
-                partitions: site.routing.partitions(),
-                records: answer.records,
-                complete_up_to: answer.complete_up_to,
-                highest: Hlc::ZERO,
-                cleared: answer.cleared,
-            };
+            let merged = Merged::agreed(answer, site.routing.partitions());
             return Agreement::Reached(merged, summary.counted);
         }
         let now = site.now.time;
@@ -293,7 +287,7 @@ fn detail_of_others(of_lister: Detail) -> Detail {
 
 /// The reachable replicas, the best to ask first. That is this node if it is fit, since its keys then cross no link,
 /// and otherwise a near replica that is not slow.
-fn ranked(replicas: &Replicas, range: &Range, site: &mut Site) -> SmallVec<[NodeId; 3]> {
+fn ranked(replicas: &Replicas, range: &Range, detail: Detail, site: &mut Site) -> SmallVec<[NodeId; 3]> {
     let mut ranked: SmallVec<[_; 3]> = SmallVec::new();
     for (rank, replica) in replicas.iter().enumerate() {
         if !site.is_reachable(replica.node) {
@@ -304,6 +298,12 @@ fn ranked(replicas: &Replicas, range: &Range, site: &mut Site) -> SmallVec<[Node
             is_own && (site.health.slow || !site.replica_states.are_complete(range, site.routing.partitions()));
         let is_slow = !is_own && site.circuits.standing(replica.node, site.now.time).is_avoided;
         let is_far = replica.dc != site.routing.own_dc();
+        // All counts of fields go to the same peer, and so share bundles.
+        let rank = if detail == Detail::Fields {
+            replica.node.0.wrapping_sub(site.id.0)
+        } else {
+            rank as u32
+        };
         ranked.push((is_unfit, is_slow, is_far, !is_own, rank, replica.node));
     }
     ranked.sort_unstable();

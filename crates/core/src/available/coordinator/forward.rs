@@ -172,7 +172,8 @@ impl Forwarding {
             | Event::Read(..)
             | Event::Wrote(..)
             | Event::Changed(_)
-            | Event::NotModified(..)
+            | Event::Compared(_)
+            | Event::CompareReply(..)
             | Event::LockGranted
             | Event::Coalesced(_)
             | Event::Check

@@ -61,7 +61,8 @@ impl Inspecting {
             Event::Wrote(..)
             | Event::Changed(_)
             | Event::Forwarded(..)
-            | Event::NotModified(..)
+            | Event::Compared(_)
+            | Event::CompareReply(..)
             | Event::LockGranted
             | Event::Coalesced(_)
             | Event::Check

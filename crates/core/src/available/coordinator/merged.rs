@@ -73,6 +73,19 @@ impl Merged {
         merged
     }
 
+    /// The answer on which a quorum agrees.
+    #[must_use]
+    pub(crate) fn agreed(mut answer: ReadAnswer, partitions: Partitions) -> Self {
+        answer.cleared.sort_unstable();
+        Self {
+            partitions,
+            records: answer.records,
+            complete_up_to: answer.complete_up_to,
+            highest: Hlc::ZERO,
+            cleared: answer.cleared,
+        }
+    }
+
     #[must_use]
     pub(crate) fn record(&self, key: &RecordKey) -> Option<&Arc<Record>> {
         self.records

@@ -2,21 +2,21 @@
 //! top to bottom: how it starts, how it handles each reply, how it ends.
 
 use crate::available::coordinator::lifecycle::{Meta, OperationProgress};
+use crate::available::coordinator::replica_choice::Breadth;
 use crate::base::id::NodeId;
 use crate::model::command::Command;
 use crate::site::Site;
 use crate::site::event::Event;
 use crate::site::local::RunsAt;
 
-pub(crate) mod alone;
 pub(crate) mod batch;
 pub(crate) mod busy_replicas;
 pub(crate) mod coalesced;
+pub(crate) mod comparison;
 pub(crate) mod count_fields;
 pub(crate) mod digest_round;
 pub(crate) mod fold;
 pub(crate) mod forward;
-pub(crate) mod get;
 pub(crate) mod idempotence;
 pub(crate) mod import;
 pub(crate) mod inspect;
@@ -44,15 +44,13 @@ pub(crate) mod visible_values;
 /// start.
 #[derive(Debug)]
 pub(crate) enum Operation {
-    /// Quorum reads.
-    Get(Box<get::Getting>),
+    /// Reads that peers are to confirm.
+    Compare(Box<comparison::Comparison>),
     /// Puts and deletes.
     Put(Box<put::Putting>),
-    /// Plain writes whose only replica is this node.
-    WritesAlone(Box<alone::WritesAlone>),
     /// Redis read-modify-writes.
     Update(Box<update::Updating>),
-    /// Redis reads.
+    /// Gets and Redis reads that need the records of peers.
     View(Box<view::View>),
     /// The length of a hash or a set.
     CountFields(Box<count_fields::CountingFields>),
@@ -78,9 +76,8 @@ impl Operation {
     /// Hands an event to the operation.
     pub(crate) fn on(&mut self, event: Event, site: &mut Site) -> OperationProgress {
         match self {
-            Self::Get(operation) => operation.on(event, site),
+            Self::Compare(operation) => operation.on(event, site),
             Self::Put(operation) => operation.on(event, site),
-            Self::WritesAlone(operation) => operation.on(event, site),
             Self::Update(operation) => operation.on(event, site),
             Self::View(operation) => operation.on(event, site),
             Self::CountFields(operation) => operation.on(event, site),
@@ -113,17 +110,18 @@ impl Operation {
     /// Starts the operation of a command that runs at this node; `None` if it was over at once.
     pub(crate) fn start(meta: Meta, command: Command, runs_at: RunsAt, site: &mut Site) -> Option<Self> {
         match command {
-            Command::Get(command) => get::Getting::start(meta, command, site).map(Self::Get),
             Command::Put(command) => {
                 put::Putting::start(meta, command, runs_at, site).map(|begun| Self::Put(Box::new(begun)))
             }
             Command::Update(command) => {
                 update::Updating::start(meta, command, site).map(|begun| Self::Update(Box::new(begun)))
             }
-            Command::View(command) => match count_fields::CountingFields::start(meta, &command, site) {
-                Some(begun) => Some(Self::CountFields(Box::new(begun))),
-                None => view::View::start(meta, command, site).map(Self::View),
-            },
+            Command::View(ref view) if let Some(begun) = count_fields::CountingFields::start(meta, view, site) => {
+                Some(Self::CountFields(Box::new(begun)))
+            }
+            Command::Get(_) | Command::View(_) => {
+                view::View::start(meta, command, Breadth::Quorum, site).map(Self::View)
+            }
             Command::List(command) => {
                 list::Listing::start(meta, command, site).map(|begun| Self::List(Box::new(begun)))
             }

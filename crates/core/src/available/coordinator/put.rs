@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use crate::available::coordinator::idempotence::body_hash;
 use crate::available::coordinator::lifecycle::{Meta, OperationProgress};
+use crate::available::coordinator::merged::Merged;
 use crate::available::coordinator::put_checks::{check, plan_of};
 use crate::available::coordinator::read_round::{ReadRound, RoundState, Sources};
 use crate::available::coordinator::replicate::{Replication, ReplicationState, StampedBy};
@@ -24,14 +25,15 @@ use crate::model::bucket::Conflict;
 use crate::model::causality::{ClientContext, Payload, Record};
 use crate::model::command::{self, Command, PutAction, PutContext};
 use crate::model::outcome::{Cause, Certainty, Failure, Outcome, Written};
+use crate::model::question::Question;
 use crate::model::quorum::{Need, QuorumSize, Replica};
 use crate::model::read::ReadWant;
 use crate::model::storage::Space;
 use crate::protocol::message::{Attempt, Refusal, WriteResult};
 use crate::site::Site;
 use crate::site::change::{Change, Changed, PutKind, PutToStamp, Stamped};
-use crate::site::event::Event;
-use crate::site::local::RunsAt;
+use crate::site::event::{Compared, Event};
+use crate::site::local::{Local, RunsAt};
 
 /// The failure of a write that waited too long for the disk's backlog. The retry delay is long, since such a disk needs
 /// more than a moment.
@@ -61,6 +63,8 @@ pub(crate) struct Putting {
 
 #[derive(Debug)]
 enum Stage {
+    /// A quorum of this size is asked whether it agrees with the local record.
+    Comparing(QuorumSize),
     Reading(Box<ReadRound>),
     Stamping,
     /// The put waits for the ring: this node has heard of a change and does not act on it yet.
@@ -86,6 +90,14 @@ impl Putting {
 
     pub(crate) fn on(&mut self, event: Event, site: &mut Site) -> OperationProgress {
         match (&mut self.stage, event) {
+            (&mut Stage::Comparing(r), Event::Compared(compared)) => match compared {
+                Compared::Agreed { answer, .. } => {
+                    self.on_base(&Merged::agreed(answer, site.routing.partitions()), site)
+                }
+                Compared::Disputed => self.read_records(r, Sources::near(), site),
+                Compared::Unknown => self.read_records(r, Sources::quorum(false), site),
+            },
+            (Stage::Comparing(_), Event::Deadline) => self.fail(self.plan.deadline(self.need.count()), site),
             (Stage::Reading(round), event) => {
                 let state = round.on(event, site);
                 self.on_read(state, site)
@@ -96,11 +108,7 @@ impl Putting {
             },
             (Stage::Stamping | Stage::Waiting, Event::Deadline) => {
                 // The local replica may still stamp it.
-                let cause = Cause::Deadline {
-                    needed: self.need.count(),
-                    answered: 0,
-                    n: self.plan.replicas.len() as u8,
-                };
+                let cause = self.plan.deadline(self.need.count());
                 self.finish(
                     Outcome::Failed(Failure {
                         cause,
@@ -123,7 +131,7 @@ impl Putting {
                 self.fail(DISK_IS_BEHIND, site)
             }
             (Stage::Waiting, Event::Check) => self.plan_anew(site),
-            (Stage::Stamping | Stage::Waiting, _) => OperationProgress::Continue,
+            (Stage::Comparing(_) | Stage::Stamping | Stage::Waiting, _) => OperationProgress::Continue,
             (Stage::Spreading(replication), event) => {
                 let state = replication.on(event, site);
                 self.on_spread(state, site)
@@ -179,8 +187,10 @@ impl Putting {
         })
     }
 
+    /// A read must come first if another replica may have answered the request id, for a Redis SET on siblings, which
+    /// replaces what a quorum holds, and for a partition's clear, which must be above all of that.
     fn reads_first(&self) -> bool {
-        !is_plain(&self.command)
+        self.command.request.is_some() || self.is_read_first() || self.is_clear()
     }
 
     fn is_read_first(&self) -> bool {
@@ -217,24 +227,26 @@ impl Putting {
             }
             Err(failure) => return self.finish(Outcome::Failed(failure), site),
         };
-        let want = ReadWant::records(vec![self.plan.key.clone()]);
         // The lookup of a request id alone needs no strict quorum: a request that it finds is answered only after being
         // replicated again.
         let strict = self.command.options.strict && (self.is_clear() || self.is_read_first());
         // A single replica may hold the request id, or the highest clock that a clear must pass.
-        let sources = if self.command.request.is_some() || self.is_clear() {
-            Sources::all(strict)
-        } else {
-            Sources::quorum(strict)
-        };
+        if self.command.request.is_some() || self.is_clear() || strict {
+            return self.read_records(r, Sources::all(strict), site);
+        }
+        let question = Question::of_record(self.plan.key.clone());
+        site.local.push_back(Local::Compare(self.meta.id, r, question));
+        self.stage = Stage::Comparing(r);
+        OperationProgress::Continue
+    }
+
+    fn read_records(&mut self, r: QuorumSize, sources: Sources, site: &mut Site) -> OperationProgress {
+        let want = ReadWant::records(vec![self.plan.key.clone()]);
         let mut round = ReadRound::start_at(sources, self.meta, &self.plan.replicas, r, want, site);
         // The round ends when the put is stamped. An answer that `on_read` still waits for may have the request id.
         round.needs_late_answers = self.command.request.is_some() && !active(Mutant::RetrySkipsLongRecord);
-        self.stage = Stage::Reading(Box::new(round));
-        let Stage::Reading(round) = &mut self.stage else {
-            return OperationProgress::Continue;
-        };
         let state = round.state(site);
+        self.stage = Stage::Reading(Box::new(round));
         self.on_read(state, site)
     }
 
@@ -279,13 +291,14 @@ impl Putting {
             {
                 OperationProgress::Continue
             }
-            RoundState::Ready => {
-                let merged = round.merged();
-                self.base = merged.record(&self.plan.key).cloned();
-                self.floor = self.floor.max(merged.cleared_at(&self.plan.key)).max(merged.highest);
-                self.stamp(site)
-            }
+            RoundState::Ready => self.on_base(&round.merged(), site),
         }
+    }
+
+    fn on_base(&mut self, merged: &Merged, site: &mut Site) -> OperationProgress {
+        self.base = merged.record(&self.plan.key).cloned();
+        self.floor = self.floor.max(merged.cleared_at(&self.plan.key)).max(merged.highest);
+        self.stamp(site)
     }
 
     fn stamp(&mut self, site: &mut Site) -> OperationProgress {
@@ -494,15 +507,6 @@ impl Putting {
         site.finish(self.meta.origin, outcome);
         OperationProgress::Done
     }
-}
-
-/// True if no read must come first. One must if another replica may have answered the client request id, for a Redis
-/// SET on siblings, which replaces what a quorum holds, and for a partition's clear, which must be above all of that.
-#[must_use]
-pub(crate) fn is_plain(put: &command::Put) -> bool {
-    put.request.is_none()
-        && !matches!(put.context, PutContext::ReadFirst)
-        && !matches!(put.action, PutAction::ClearPartition)
 }
 
 /// The replica that a fallback stamps for: the first that is down, preferably in this node's data centre.

@@ -194,7 +194,8 @@ impl Replication {
             | Event::Read(..)
             | Event::Changed(_)
             | Event::Forwarded(..)
-            | Event::NotModified(..)
+            | Event::Compared(_)
+            | Event::CompareReply(..)
             | Event::LockGranted
             | Event::Coalesced(_)
             | Event::Child(..) => {}

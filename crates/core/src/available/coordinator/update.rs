@@ -282,9 +282,9 @@ impl Updating {
             replicas_alone: self.coalesced.is_company(),
             ..Sources::quorum(self.command.options.strict)
         };
-        let mut gathering = Gathering::start(self.meta, self.plan.clone(), self.read_size, &self.want, sources, site);
-        let state = gathering.state(&self.want, site);
-        self.gathered = Some(Box::new(gathering));
+        let mut gathering = Box::new(Gathering::new(self.meta, self.plan.clone(), self.read_size, sources));
+        let state = gathering.compare(&self.want, site);
+        self.gathered = Some(gathering);
         self.on_read(state, site)
     }
 
@@ -308,7 +308,7 @@ impl Updating {
                     )
                     && self.want != want
                 {
-                    let state = gathering.again(&want, site);
+                    let state = gathering.compare(&want, site);
                     self.want = want;
                     return self.on_read(state, site);
                 }
@@ -358,7 +358,7 @@ impl Updating {
         standing.retain(|(key, _)| !writes.contains_key(key.sort_key()));
         if writes.is_empty() && standing.is_empty() {
             gathering.repair(site);
-            return self.answer(gathering.round.answered(), site);
+            return self.answer(gathering.answered, site);
         }
         self.coalesced.tell_too_early(site);
         // If several rounds have read a record, the first one's state is taken: the update was computed on it.
@@ -511,16 +511,12 @@ impl Updating {
     }
 
     fn deadline(&self) -> Cause {
-        Cause::Deadline {
-            needed: self.write_need.count(),
-            answered: 0,
-            n: self.plan.replicas.len() as u8,
-        }
+        self.plan.deadline(self.write_need.count())
     }
 }
 
 /// Gives the writes of an update their timestamps.
-pub(crate) struct Timestamps<'a> {
+struct Timestamps<'a> {
     site: &'a mut Site,
     floor: Hlc,
     /// The first and last timestamps used.
@@ -528,7 +524,7 @@ pub(crate) struct Timestamps<'a> {
 }
 
 impl<'a> Timestamps<'a> {
-    pub(crate) fn above(floor: Hlc, site: &'a mut Site) -> Self {
+    fn above(floor: Hlc, site: &'a mut Site) -> Self {
         Self {
             site,
             floor,

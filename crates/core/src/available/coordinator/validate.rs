@@ -26,6 +26,16 @@ pub(crate) struct CheckedTarget {
 }
 
 impl CheckedTarget {
+    /// The failure of a command whose time is up before any of the `needed` replicas has answered.
+    #[must_use]
+    pub(crate) fn deadline(&self, needed: u8) -> Cause {
+        Cause::Deadline {
+            needed,
+            answered: 0,
+            n: self.replicas.len() as u8,
+        }
+    }
+
     /// The request's or the bucket's r.
     ///
     /// # Errors

@@ -1,5 +1,5 @@
-//! Quorum read of a Redis key: its *head* (the record with the empty sort key), and as many of its fields as the
-//! command needs.
+//! Gets and views that read the records of peers, and the reading of a Redis key in as many rounds as it takes. A key
+//! is its *head* (the record with the empty sort key) and as many of its fields as the command needs.
 
 use std::sync::Arc;
 
@@ -8,22 +8,28 @@ use bytes::Bytes;
 use crate::available::coordinator::lifecycle::{Meta, OperationProgress};
 use crate::available::coordinator::merged::Merged;
 use crate::available::coordinator::read_round::{ReadRound, RoundState, Sources};
+use crate::available::coordinator::replica_choice::Breadth;
 use crate::available::coordinator::validate::{self, CheckedTarget};
+use crate::available::coordinator::visible_values::found;
 use crate::base::limits::{FIELDS_BYTES_MAX, GATHER_BYTES_MAX, RECORD_BYTES_EXPECTED, STEP_RECORDS_MAX};
 use crate::model::causality::Record;
-use crate::model::command::ViewKey;
+use crate::model::command::{Command, Get, ViewKey};
 use crate::model::key::RecordKey;
 use crate::model::keyspace::{Gathered, Want, decides, records_wanted, view};
-use crate::model::outcome::{Cause, Failure, Outcome};
+use crate::model::outcome::{Answered, Cause, Failure, Outcome};
+use crate::model::question::Question;
 use crate::model::quorum::QuorumSize;
 use crate::model::read::ReadWant;
 use crate::model::storage::Range;
 use crate::site::Site;
-use crate::site::event::Event;
+use crate::site::event::{Compared, Event};
+use crate::site::local::Local;
+use crate::site::memory_budget::Reservation;
 
 #[derive(Debug)]
 pub(crate) struct View {
-    meta: Meta,
+    /// A get wants no fields, and its record may have any sort key.
+    is_get: bool,
     want: Want,
     gathering: Gathering,
     /// The client has its answer; further replies serve only read repair.
@@ -31,66 +37,79 @@ pub(crate) struct View {
 }
 
 impl View {
-    /// Asks the replicas.
-    pub(crate) fn start(meta: Meta, command: ViewKey, site: &mut Site) -> Option<Box<Self>> {
-        let begun = validate::plan(&command.target, site).and_then(|plan| {
-            validate::lww_only(&plan.bucket, "this command")?;
-            validate::one_step(&command.want)?;
-            let r = plan.read_size(&command.options, site)?;
-            Ok((plan, r))
+    /// Asks the replicas for a get or a view.
+    pub(crate) fn start(meta: Meta, command: Command, breadth: Breadth, site: &mut Site) -> Option<Box<Self>> {
+        let is_get = matches!(command, Command::Get(_));
+        let (target, want, options) = match command {
+            Command::Get(Get { target, options }) => (target, Want::Fields(Vec::new()), options),
+            Command::View(ViewKey { target, want, options }) => (target, want, options),
+            _ => unreachable!("only gets and views read this way"),
+        };
+        let begun = validate::plan(&target, site).and_then(|plan| {
+            if !is_get {
+                validate::lww_only(&plan.bucket, "this command")?;
+            }
+            validate::one_step(&want)?;
+            Ok((plan.read_size(&options, site)?, plan))
         });
-        let (plan, r) = match begun {
+        let (r, plan) = match begun {
             Ok(begun) => begun,
             Err(failure) => return validate::fail(meta, failure, site),
         };
-        let sources = Sources::quorum(command.options.strict);
+        let sources = match breadth {
+            Breadth::Near => Sources::near(),
+            Breadth::Quorum | Breadth::All => Sources::quorum(options.strict),
+        };
         let mut op = Box::new(Self {
-            meta,
-            gathering: Gathering::start(meta, plan, r, &command.want, sources, site),
-            want: command.want,
+            is_get,
+            gathering: Gathering::new(meta, plan, r, sources),
+            want,
             replied: false,
         });
-        let state = op.gathering.state(&op.want, site);
-        (op.advance(state, site) == OperationProgress::Continue).then_some(op)
+        op.gathering.gathered = Gathered::begin(&op.want);
+        let state = op.gathering.read(&op.want, site);
+        (op.advance(state, false, site) == OperationProgress::Continue).then_some(op)
     }
 
     pub(crate) fn on(&mut self, event: Event, site: &mut Site) -> OperationProgress {
-        let is_deadline = event == Event::Deadline;
-        if self.replied {
-            let complete = self.gathering.on_late(event, site);
-            if is_deadline || complete {
-                self.gathering.repair(site);
-                return OperationProgress::Done;
-            }
-            return OperationProgress::Continue;
-        }
-        let state = self.gathering.on(event, &self.want, site);
-        match self.advance(state, site) {
-            OperationProgress::Continue if is_deadline => {
-                self.gathering.repair(site);
-                OperationProgress::Done
-            }
-            progress => progress,
-        }
+        let is_deadline = matches!(event, Event::Deadline);
+        let state = match &mut self.gathering.round {
+            Some(round) if self.replied => round.on(event, site),
+            _ => self.gathering.on(event, &self.want, site),
+        };
+        self.advance(state, is_deadline, site)
     }
 
-    fn advance(&mut self, state: RoundState, site: &mut Site) -> OperationProgress {
+    fn advance(&mut self, state: RoundState, is_deadline: bool, site: &mut Site) -> OperationProgress {
+        let origin = self.gathering.meta.origin;
         match state {
+            _ if self.replied => {}
             RoundState::Pending => return OperationProgress::Continue,
-            // Keep listening to the other replicas: read repair may fix what made the read fail.
-            RoundState::Failed(cause) => site.finish(self.meta.origin, Outcome::Failed(Failure::refused(cause))),
-            RoundState::Ready => {
-                let seen = view(&self.gathering.gathered, &self.want, site.expiry_wall());
-                let answered = self.gathering.round.answered();
-                site.finish(self.meta.origin, Outcome::View(Box::new(seen), answered));
-            }
+            // The operation goes on listening: read repair may fix what made the read fail.
+            RoundState::Failed(cause) => site.finish(origin, Outcome::Failed(Failure::refused(cause))),
+            RoundState::Ready => site.finish(origin, self.outcome(site)),
         }
         self.replied = true;
-        if self.gathering.round.is_over(site) {
-            self.gathering.repair(site);
-            return OperationProgress::Done;
+        if !is_deadline && self.gathering.round.as_mut().is_some_and(|round| !round.is_over(site)) {
+            return OperationProgress::Continue;
         }
-        OperationProgress::Continue
+        self.gathering.repair(site);
+        OperationProgress::Done
+    }
+
+    fn outcome(&self, site: &Site) -> Outcome {
+        let Gathering { gathered, answered, .. } = &self.gathering;
+        let wall = site.expiry_wall();
+        if !self.is_get {
+            return Outcome::View(Box::new(view(gathered, &self.want, wall)), *answered);
+        }
+        let own = self
+            .gathering
+            .records
+            .iter()
+            .find(|(key, _)| *key == self.gathering.plan.key);
+        let record = own.map(|(_, record)| &**record);
+        Outcome::Found(Box::new(found(record, gathered.partition_cleared_at, wall, *answered)))
     }
 }
 
@@ -105,91 +124,126 @@ pub(crate) struct Gathering {
     pub gathered: Gathered,
     /// The whole records behind `gathered`, for writes that must not forget what a quorum holds.
     pub records: Vec<(RecordKey, Arc<Record>)>,
-    /// The round in flight, or the last one.
-    pub round: ReadRound,
-    /// The current page's request, if the fields are read as a range.
+    /// Whose answers made the last quorum.
+    pub answered: Answered,
+    /// The round in flight, or the last one. `None` during and after a comparison.
+    round: Option<Box<ReadRound>>,
+    /// The current page's request, if a round reads the fields as a range.
     range: Option<ReadWant>,
     /// The fields that the search for one that shows has jumped over. They are read last.
     skipped: Option<Range>,
     /// How many pages of the range were read.
     pages: u32,
     bytes: usize,
+    /// The memory of long records that a comparison has brought.
+    _share: Option<Reservation>,
 }
 
 impl Gathering {
-    /// Asks the replicas for the first round.
-    pub(crate) fn start(
-        meta: Meta,
-        plan: CheckedTarget,
-        r: QuorumSize,
-        want: &Want,
-        sources: Sources,
-        site: &mut Site,
-    ) -> Self {
-        let ask = records_wanted(&plan.key, want);
-        let range = matches!(ask, ReadWant::Range { .. }).then(|| ask.clone());
-        // The head and one field are read however long they are.
-        let has_many_fields = matches!(&ask, ReadWant::Records { keys, .. } if keys.len() > 2);
-        let mut round = ReadRound::start_at(sources, meta, &plan.replicas, r, ask, site);
-        if has_many_fields {
-            round.bytes_max = FIELDS_BYTES_MAX;
-        }
-        let gathered = Gathered::begin(want);
+    pub(crate) fn new(meta: Meta, plan: CheckedTarget, r: QuorumSize, sources: Sources) -> Self {
         Self {
             meta,
             plan,
             r,
             sources,
-            gathered,
+            gathered: Gathered::default(),
             records: Vec::new(),
-            round,
-            range,
+            answered: Answered::default(),
+            round: None,
+            range: None,
             skipped: None,
             pages: 0,
             bytes: 0,
+            _share: None,
         }
     }
 
-    /// Asks for more of the same key, keeping what is known.
-    pub(crate) fn again(&mut self, want: &Want, site: &mut Site) -> RoundState {
+    /// Asks for `want` by a comparison, keeping what is known. A strict read needs the records.
+    pub(crate) fn compare(&mut self, want: &Want, site: &mut Site) -> RoundState {
+        if self.sources.strict {
+            return self.read(want, site);
+        }
+        self.round = None;
+        let question = Question::of_view(self.plan.key.clone(), want);
+        site.local.push_back(Local::Compare(self.meta.id, self.r, question));
+        RoundState::Pending
+    }
+
+    /// Asks for `want` by a round, keeping what is known.
+    fn read(&mut self, want: &Want, site: &mut Site) -> RoundState {
         let ask = records_wanted(&self.plan.key, want);
         self.range = matches!(ask, ReadWant::Range { .. }).then(|| ask.clone());
         self.skipped = None;
         self.pages = 0;
-        self.round = ReadRound::start_at(self.sources, self.meta, &self.plan.replicas, self.r, ask, site);
-        self.state(want, site)
+        self.ask(ask, want, site)
+    }
+
+    fn ask(&mut self, ask: ReadWant, want: &Want, site: &mut Site) -> RoundState {
+        // The head and one field are read however long they are.
+        let has_many_fields = matches!(&ask, ReadWant::Records { keys, .. } if keys.len() > 2);
+        let round = ReadRound::start_at(self.sources, self.meta, &self.plan.replicas, self.r, ask, site);
+        let round = self.round.insert(Box::new(round));
+        if has_many_fields {
+            round.bytes_max = FIELDS_BYTES_MAX;
+        }
+        let state = round.state(site);
+        self.on_state(state, want, site)
     }
 
     /// Handles an event; `Ready` once everything wanted is gathered.
     pub(crate) fn on(&mut self, event: Event, want: &Want, site: &mut Site) -> RoundState {
-        match self.round.on(event, site) {
-            RoundState::Ready => self.on_ready(want, site),
-            state => state,
+        match (&mut self.round, event) {
+            (Some(round), event) => {
+                let state = round.on(event, site);
+                self.on_state(state, want, site)
+            }
+            (None, Event::Compared(compared)) => self.on_compared(compared, want, site),
+            (None, Event::Deadline) => {
+                let need = self.r.need_or_all(&self.plan.replicas, site.routing.own_dc());
+                RoundState::Failed(self.plan.deadline(need.count()))
+            }
+            (None, _) => RoundState::Pending,
         }
-    }
-
-    pub(crate) fn state(&mut self, want: &Want, site: &mut Site) -> RoundState {
-        match self.round.state(site) {
-            RoundState::Ready => self.on_ready(want, site),
-            state => state,
-        }
-    }
-
-    /// Handles an answer that came after the reply; true once all have come.
-    pub(crate) fn on_late(&mut self, event: Event, site: &mut Site) -> bool {
-        let _ = self.round.on(event, site);
-        self.round.is_over(site)
     }
 
     /// Repairs the replicas that were behind in the last round.
     pub(crate) fn repair(&self, site: &mut Site) {
-        self.round.repair(site);
+        if let Some(round) = &self.round {
+            round.repair(site);
+        }
     }
 
-    fn on_ready(&mut self, want: &Want, site: &mut Site) -> RoundState {
-        let merged = self.round.take_merged();
+    fn on_compared(&mut self, compared: Compared, want: &Want, site: &mut Site) -> RoundState {
+        match compared {
+            Compared::Agreed {
+                answer,
+                is_range,
+                answered,
+            } => {
+                self.answered = answered;
+                self.skipped = None;
+                self.add(Merged::agreed(answer, site.routing.partitions()), is_range, want);
+                if self.bytes > site.memory_budget.short_bytes_max {
+                    self._share = Some(site.memory_budget.hold(self.bytes));
+                }
+                if decides(&self.gathered, want, site.expiry_wall()) {
+                    return RoundState::Ready;
+                }
+            }
+            Compared::Disputed => self.sources.breadth = Breadth::Near,
+            Compared::Unknown => {}
+        }
+        self.read(want, site)
+    }
+
+    fn on_state(&mut self, state: RoundState, want: &Want, site: &mut Site) -> RoundState {
+        let (RoundState::Ready, Some(round)) = (&state, &self.round) else {
+            return state;
+        };
+        let merged = round.merged();
+        self.answered = round.answered();
         let complete_up_to = merged.complete_up_to.clone();
-        self.add(merged, want);
+        self.add(merged, self.range.is_some(), want);
         if self.bytes > GATHER_BYTES_MAX {
             return RoundState::Failed(Cause::ResultTooLarge {
                 limit: GATHER_BYTES_MAX as u64,
@@ -259,17 +313,16 @@ impl Gathering {
         *records_max = (*records_max * 8).min(STEP_RECORDS_MAX);
         *bytes_max = *records_max * RECORD_BYTES_EXPECTED as u32;
         *above = self.gathered.pass_over();
-        self.round.repair(site);
+        self.repair(site);
         let ask = self.range.clone().expect("checked above");
-        self.round = ReadRound::start_at(self.sources, self.meta, &self.plan.replicas, self.r, ask, site);
-        self.state(want, site)
+        self.ask(ask, want, site)
     }
 
-    fn add(&mut self, mut merged: Merged, want: &Want) {
+    fn add(&mut self, mut merged: Merged, is_range: bool, want: &Want) {
         self.gathered.partition_cleared_at = merged.cleared_at(&self.plan.key);
         let skipped = self.skipped.as_ref().map(|skipped| &skipped.start);
         self.gathered.next = merged.complete_up_to.as_ref().or(skipped).cloned();
-        self.gathered.whole |= self.range.is_some() && self.gathered.next.is_none();
+        self.gathered.whole |= is_range && self.gathered.next.is_none();
         for (key, record) in &merged.records {
             self.gathered.absorb(key, record);
         }

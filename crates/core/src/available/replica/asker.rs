@@ -1,7 +1,6 @@
 //! The reply address of a request to the local replica.
 
 use crate::base::id::{Epoch, NodeId, OpId};
-use crate::base::mutants::{Mutant, active};
 use crate::protocol::message::{Attempt, Message, ReadAnswer, ReadReply, Refusal};
 use crate::site::Site;
 use crate::site::event::Event;
@@ -30,22 +29,13 @@ impl Asker {
         }
     }
 
-    /// Answers a read. If it is conditional, `known` is the digest of an answer that the asker has already.
-    pub(crate) fn answer(self, answer: ReadAnswer, known: Option<u128>, site: &mut Site) {
+    pub(crate) fn answer(self, answer: ReadAnswer, site: &mut Site) {
         let Self { node, op, attempt, .. } = self;
         if node == site.id {
             site.notify(op, Event::Read(node, attempt, answer));
-        } else if known.is_some() && is_known(answer.digest(), known) {
-            self.answer_not_modified(site);
         } else {
             site.send(&[node], Message::ReadReply(ReadReply { op, attempt, answer }));
         }
-    }
-
-    /// Tells a peer that its conditional read has found what it has already.
-    pub(crate) fn answer_not_modified(self, site: &mut Site) {
-        let Self { node, op, attempt, .. } = self;
-        site.send(&[node], Message::NotModified { op, attempt });
     }
 
     /// Refuses without effect and asks for a new plan: usually one of the two nodes has seen a ring change that the
@@ -63,9 +53,4 @@ impl Asker {
             site.refuse(node, Some(op), attempt, reason);
         }
     }
-}
-
-/// True if the asker of a conditional read has an answer with this digest.
-pub(crate) fn is_known(digest: Option<u128>, known: Option<u128>) -> bool {
-    digest.is_some() && (digest == known || active(Mutant::CopiesUncompared))
 }

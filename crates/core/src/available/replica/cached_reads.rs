@@ -1,14 +1,16 @@
-//! Reads that need no job, because all their records are short, *cached* (in memory) and durable. They work on stored
-//! forms, so a replica that agrees with a conditional read decodes nothing. Any other read is left to [`super::reads`].
+//! Reads within one key that need no job, because the store shows their records without waiting.
+//! They serve [comparisons](crate::available::coordinator::comparison), and work on stored forms, so that a peer
+//! decodes nothing.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 
+use crate::available::replica::held::Current;
 use crate::available::replica::reads::page_size;
 use crate::available::replica::service::LocalReplica;
-use crate::base::id::Place;
-use crate::base::limits::STEP_RECORDS_MAX;
+use crate::base::id::NodeId;
+use crate::base::limits::{PAGE_BYTES_MAX, STEP_RECORDS_MAX};
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Hlc;
 use crate::model::causality::codec;
@@ -16,145 +18,209 @@ use crate::model::digest::Digest;
 use crate::model::key::RecordKey;
 use crate::model::read::ReadWant;
 use crate::model::storage::{CachedRecords, Kept};
-use crate::protocol::message::ReadAnswer;
+use crate::protocol::comparison::{Compare, CompareReply};
+use crate::protocol::message::{Message, ReadAnswer, Records};
 use crate::site::Site;
 
-/// What an answer says beside its records.
-struct Context {
-    place: Place,
-    /// The clock of the partition's last FLUSHDB.
-    cleared_at: Hlc,
-    /// Where the next page of a range begins.
-    next: Option<Bytes>,
+/// A comparison is closed once its reads have passed so many bytes. Hashing them takes about a millisecond.
+pub(crate) const COMPARED_BYTES_MAX: usize = 2 * PAGE_BYTES_MAX;
+/// What a name counts for beside its record.
+const NAME_BYTES: usize = 512;
+
+/// What a read makes of the records that it passes.
+#[derive(Debug, Default)]
+pub(crate) struct Reading {
+    /// `None` if no digest is wanted. It also covers records that the answer leaves out as cleared.
+    pub digest: Option<Digest>,
+    /// `None` if no records are wanted, as at a peer that compares. It shows nothing, so it need not wait for writes
+    /// under way: its latest state includes all that it has acknowledged.
+    records: Option<Records>,
+    /// The work so far, which counts against [`COMPARED_BYTES_MAX`].
+    pub bytes: usize,
+    is_broken: bool,
 }
 
-impl Context {
-    fn add_to(&self, digest: &mut Digest) {
-        digest.add_clear(self.place.0, self.cleared_at);
-        digest.add_end(self.next.as_deref());
+impl Reading {
+    pub(crate) fn of_records(needs_digest: bool) -> Self {
+        Self {
+            digest: needs_digest.then(Digest::default),
+            records: Some(Vec::new()),
+            ..Self::default()
+        }
+    }
+
+    #[inline]
+    fn add(&mut self, key: &RecordKey, kept: Kept<'_>) {
+        self.bytes += match kept {
+            Kept::Encoded(stored) => stored.len(),
+            Kept::Decoded(record) => record.weight(),
+        };
+        if let Some(digest) = &mut self.digest {
+            digest.add_record(key, kept);
+        }
+        let Some(records) = &mut self.records else { return };
+        let record = match kept {
+            Kept::Encoded(stored) => codec::decode_kept(stored),
+            Kept::Decoded(record) => Some(record.clone()),
+        };
+        match record {
+            Some(record) => records.push((key.clone(), Arc::new(record))),
+            None => self.is_broken = true,
+        }
+    }
+
+    /// Forgets the records that were passed so far.
+    pub(crate) fn restart(&mut self) {
+        self.digest = self.digest.map(|_| Digest::default());
+        self.records = self.records.as_ref().map(|_| Vec::new());
+        self.is_broken = false;
     }
 }
 
 impl LocalReplica {
-    /// The digest of the answer to a read. It also covers records that the answer would leave out as cleared or too
-    /// long, so replicas with equal digests have equal answers.
-    pub(crate) fn cached_digest(&self, want: &ReadWant, site: &Site, cache: &mut dyn CachedRecords) -> Option<u128> {
-        let mut digest = Digest::default();
-        let context = self.lend(want, site, cache, |key, stored| {
-            digest.add_record(key, Kept::Encoded(stored))
-        })?;
-        context.add_to(&mut digest);
-        Some(digest.0)
+    /// Tells a peer which of its reads this replica would answer as the peer has.
+    pub(crate) fn compare(&self, from: NodeId, compare: &Compare, site: &mut Site, cache: &mut dyn CachedRecords) {
+        let mut reply = CompareReply {
+            op: compare.op,
+            same: 0,
+            different: 0,
+        };
+        let mut reading = Reading {
+            digest: Some(Digest::default()),
+            ..Reading::default()
+        };
+        for (at, read) in compare.reads.iter().enumerate().take(u64::BITS as usize) {
+            if reading.bytes > COMPARED_BYTES_MAX {
+                break;
+            }
+            reading.restart();
+            let is_in_time = site.routing.is_question_in_time(read.epoch, &read.want);
+            if !is_in_time || self.pass_cached(&read.want, &mut reading, site, cache).is_none() {
+                continue;
+            }
+            if reading.digest == Some(Digest(read.digest)) || active(Mutant::CopiesUncompared) {
+                reply.same |= 1 << at;
+            } else {
+                reply.different |= 1 << at;
+            }
+        }
+        site.send(&[from], Message::CompareReply(reply));
     }
 
-    /// The answer to a read. Its [digest](Self::cached_digest) is added to `digest`.
+    /// The answer to a read; `None` if it needs a job.
+    #[inline]
     pub(crate) fn cached_answer(
         &self,
         want: &ReadWant,
-        mut digest: Option<&mut Digest>,
+        reading: &mut Reading,
         site: &Site,
         cache: &mut dyn CachedRecords,
     ) -> Option<ReadAnswer> {
-        let mut records = Vec::with_capacity(records_expected(want));
-        let mut is_intact = true;
-        let context = self.lend(want, site, cache, |key, stored| {
-            if let Some(digest) = &mut digest {
-                digest.add_record(key, Kept::Encoded(stored));
-            }
-            match codec::decode_kept(stored) {
-                Some(record) => records.push((key.clone(), Arc::new(record))),
-                None => is_intact = false,
-            }
-        })?;
-        if let Some(digest) = digest {
-            context.add_to(digest);
+        let (key, cleared_at, next) = self.pass_cached(want, reading, site, cache)?;
+        let mut records = reading.records.as_mut().map(std::mem::take)?;
+        if let ReadWant::Range { above, .. } = want {
+            let hidden_up_to = cleared_at.max(*above);
+            records.retain(|(_, record)| record.as_lww().is_none_or(|lww| lww.highest() > hidden_up_to));
         }
-        let Context {
-            place,
-            cleared_at,
-            next,
-        } = context;
-        match want {
-            ReadWant::Records { .. } => records.sort_unstable_by(|a, b| a.0.cmp(&b.0)),
-            ReadWant::Range { above, .. } => {
-                let hidden_up_to = cleared_at.max(*above);
-                records.retain(|(_, record)| record.as_lww().is_none_or(|lww| lww.highest() > hidden_up_to));
-            }
+        let mut cleared = Vec::new();
+        if cleared_at != Hlc::ZERO {
+            let (partition, bucket) = site.routing.place_of(&key);
+            cleared.push((partition, bucket, cleared_at));
         }
-        let answer = ReadAnswer {
+        Some(ReadAnswer {
             records,
             complete_up_to: next,
-            cleared: Vec::from_iter((cleared_at != Hlc::ZERO).then_some((place.0, place.1, cleared_at))),
+            cleared,
             ..ReadAnswer::default()
-        };
-        is_intact.then(|| answer.within(want.limit()))
+        })
     }
 
-    /// Lends `visit` the stored forms of a read within one key. `None` if the read needs a job after all.
+    /// Passes the records of a read to `reading`. Returns the read's first name, the clock of its partition's last
+    /// FLUSHDB, and where the next page of a range begins.
     #[inline]
-    fn lend(
+    fn pass_cached(
         &self,
         want: &ReadWant,
+        reading: &mut Reading,
         site: &Site,
         cache: &mut dyn CachedRecords,
-        mut visit: impl FnMut(&RecordKey, &[u8]),
-    ) -> Option<Context> {
+    ) -> Option<(RecordKey, Hlc, Option<Bytes>)> {
+        let first = match want {
+            ReadWant::Records { keys, .. } => keys.first()?.clone(),
+            ReadWant::Range { summary: Some(_), .. } => return None,
+            ReadWant::Range { range, .. } => range.first_name_if_within_key()?,
+        };
+        let place = site.routing.place_of(&first);
+        let is_shown = reading.records.is_some();
+        let is_ready = if is_shown {
+            self.may_show_stored(&first, site)
+        } else {
+            !site.out_of_service && site.replica_states.is_complete(place)
+        };
+        if first.is_partition_head() || !site.routing.is_replica(site.id, place) || !is_ready {
+            return None;
+        }
+        let class = site.class_of(first.bucket());
+        let mut next = None;
         match want {
             ReadWant::Records { keys, .. } => {
-                if keys.len() > STEP_RECORDS_MAX as usize + 1 {
+                let is_ready_field =
+                    |key: &RecordKey| key.group() == first.group() && !(is_shown && self.is_busy_with(key));
+                if keys.len() > STEP_RECORDS_MAX as usize + 1 || !keys[1..].iter().all(is_ready_field) {
                     return None;
                 }
-                let (first, others) = keys.split_first()?;
-                let context = self.context_of(first, site)?;
-                let class = site.class_of(first.bucket());
-                let is_beside_first = |key: &RecordKey| site.routing.place_of(key) == context.place;
-                if !(others.iter())
-                    .all(|key| is_beside_first(key) && !key.is_partition_head() && !self.is_busy_with(key))
-                {
-                    return None;
-                }
+                reading.bytes += NAME_BYTES * keys.len();
                 for key in keys {
-                    if let Some(stored) = cache.lend_stored(key, class)? {
-                        visit(key, stored);
+                    if reading.bytes > 2 * COMPARED_BYTES_MAX {
+                        return None;
+                    }
+                    if !is_shown && let Some(held) = self.held.find(key) {
+                        let Current::Known(record) = &held.current else {
+                            return None;
+                        };
+                        record.iter().for_each(|record| reading.add(key, Kept::Decoded(record)));
+                        continue;
+                    }
+                    let kept = match cache.kept(key, class) {
+                        Some(kept) => kept,
+                        None => cache.at_hand(key, class)?.map(|record| Kept::Decoded(record)),
+                    };
+                    if let Some(kept) = kept {
+                        reading.add(key, kept);
                     }
                 }
-                Some(context)
             }
-            ReadWant::Range { summary: Some(_), .. } => None,
             ReadWant::Range {
                 range,
                 records_max,
                 bytes_max,
                 ..
             } => {
-                let first = range.first_name_if_within_key()?;
-                let context = self.context_of(&first, site)?;
                 let size = page_size(*records_max, *bytes_max);
-                let mut is_durable = true;
-                let next = cache.lend_page(range, site.class_of(range.bucket), size, &mut |key, stored| {
-                    is_durable &= !self.is_busy_with(key) || active(Mutant::AtOnceUndurable);
-                    visit(key, stored);
-                })?;
-                is_durable.then_some(Context { next, ..context })
+                let add = |reading: &mut Reading, key: &RecordKey, kept: Kept<'_>| {
+                    reading.is_broken |= is_shown && self.is_busy_with(key) && !active(Mutant::AtOnceUndurable);
+                    reading.bytes += NAME_BYTES;
+                    reading.add(key, kept);
+                };
+                next = match cache.lend_page(range, class, size, &mut |key, kept| add(reading, key, kept)) {
+                    Some(next) => next,
+                    None => {
+                        reading.restart();
+                        let page = cache.page_at_hand(range, class, size);
+                        let page = page.filter(|page| page.damaged.is_empty())?;
+                        for (key, record) in &page.records {
+                            add(reading, key, Kept::Decoded(record));
+                        }
+                        page.next
+                    }
+                };
             }
         }
-    }
-
-    /// `None` unless the stored record may be shown as it is.
-    #[inline]
-    fn context_of(&self, key: &RecordKey, site: &Site) -> Option<Context> {
-        let may_show = !key.is_partition_head() && site.routing.is_own(key) && self.may_show_stored(key, site);
-        may_show.then(|| Context {
-            place: site.routing.place_of(key),
-            cleared_at: self.cleared.at(key),
-            next: None,
-        })
-    }
-}
-
-fn records_expected(want: &ReadWant) -> usize {
-    match want {
-        ReadWant::Records { keys, .. } => keys.len().min(STEP_RECORDS_MAX as usize),
-        ReadWant::Range { .. } => 4,
+        let cleared_at = self.cleared.at(&first);
+        if let Some(digest) = &mut reading.digest {
+            digest.add_clear(place.0, cleared_at);
+            digest.add_end(next.as_deref());
+        }
+        (!reading.is_broken).then_some((first, cleared_at, next))
     }
 }

@@ -3,7 +3,6 @@
 
 use smallvec::SmallVec;
 
-use crate::available::replica::batch;
 use crate::available::replica::held::{CommitId, JobId};
 use crate::available::replica::service::{Awaited, LocalReplica, ReplicaJob};
 use crate::available::replica::writes::{Purpose, WriteJob, answer_write};
@@ -19,14 +18,7 @@ use crate::site::{Site, is_of_a_write};
 #[derive(Debug)]
 pub(super) struct Commit {
     id: CommitId,
-    committer: Committer,
-}
-
-/// Whose writes a commit has.
-#[derive(Debug)]
-pub(super) enum Committer {
-    Jobs(Vec<WriteJob>),
-    Batch(batch::Waiting),
+    jobs: Vec<WriteJob>,
 }
 
 /// The kind of commit that a client's write shares with others. `None` for any other write, which commits by itself.
@@ -68,7 +60,7 @@ impl LocalReplica {
         let is_first = !site.has_open_commit(kind);
         let token = site.share_commit(kind, writes.into_iter(), bytes);
         if is_first {
-            let commit = self.new_commit(Committer::Jobs(vec![job]), site);
+            let commit = self.new_commit(job, site);
             self.awaited.insert(token, commit);
             return;
         }
@@ -76,10 +68,7 @@ impl LocalReplica {
             answer_write(job.asker.take(), job.result.clone(), site);
         }
         match self.awaited.get_mut(&token) {
-            Some(Awaited::Commit(Commit {
-                committer: Committer::Jobs(jobs),
-                ..
-            })) => jobs.push(job),
+            Some(Awaited::Commit(commit)) => commit.jobs.push(job),
             _ => unreachable!("the first job of an open commit has registered it"),
         }
     }
@@ -91,44 +80,32 @@ impl LocalReplica {
         let is_copy = job.purpose == Purpose::Merge && job.asker.is_some_and(|asker| !is_of_a_write(asker.attempt));
         let is_cold = job.purpose == Purpose::Rebuild || (is_copy && writes.len() > 1);
         begin_waiting(&mut job, &writes, site);
-        self.ask_commit(Committer::Jobs(vec![job]), writes, durability, is_cold, site);
-    }
-
-    pub(super) fn ask_commit(
-        &mut self,
-        committer: Committer,
-        writes: Vec<Write>,
-        durability: Durability,
-        is_cold: bool,
-        site: &mut Site,
-    ) {
         before_commit(&writes, site);
         let token = site.ask_store(StoreOp::Commit {
             writes,
             durability,
             is_cold,
         });
-        let commit = self.new_commit(committer, site);
+        let commit = self.new_commit(job, site);
         self.awaited.insert(token, commit);
     }
 
-    fn new_commit(&mut self, committer: Committer, site: &mut Site) -> Awaited {
+    fn new_commit(&mut self, first: WriteJob, site: &mut Site) -> Awaited {
         self.last_commit += 1;
         let id = self.last_commit;
         self.unanswered.insert(id);
         site.stats.commits += 1;
-        Awaited::Commit(Commit { id, committer })
+        Awaited::Commit(Commit { id, jobs: vec![first] })
     }
 
-    pub(super) fn on_committed(&mut self, Commit { id, committer }: Commit, reply: &StoreReply, site: &mut Site) {
+    pub(super) fn on_committed(&mut self, Commit { id, jobs }: Commit, reply: &StoreReply, site: &mut Site) {
         if matches!(reply, StoreReply::Failed(_)) {
             site.on_commit_failed();
         }
         self.unanswered.remove(&id);
         site.trees.on_answered(id, !site.out_of_service);
-        match committer {
-            Committer::Jobs(jobs) => jobs.into_iter().for_each(|job| self.on_written(job, site)),
-            Committer::Batch(waiting) => self.on_batch_committed(waiting, site),
+        for job in jobs {
+            self.on_written(job, site);
         }
         for waiting in self.waiting_for_commit.remove(&id).unwrap_or_default() {
             self.on_commit_reached(waiting, site);

@@ -3,8 +3,7 @@
 
 mod asker;
 mod backpressure;
-pub(crate) mod batch;
-mod cached_reads;
+pub(crate) mod cached_reads;
 pub(crate) mod clears;
 mod commits;
 mod field_counts;
@@ -14,5 +13,5 @@ pub(crate) mod service;
 mod summaries;
 pub(crate) mod writes;
 
-pub(crate) use asker::{Asker, is_known};
+pub(crate) use asker::Asker;
 pub(crate) use service::LocalReplica;

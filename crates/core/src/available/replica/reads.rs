@@ -12,7 +12,7 @@ use crate::base::id::Epoch;
 use crate::base::limits::{PAGE_BYTES_MAX, STEP_RECORDS_MAX};
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Hlc;
-use crate::model::bucket::{Bucket, Mode};
+use crate::model::bucket::Mode;
 use crate::model::causality::{Record, codec};
 use crate::model::key::RecordKey;
 use crate::model::read::{AnswerLimit, ReadWant};
@@ -29,8 +29,6 @@ use crate::site::backlog::{Account, Charge, JOB_BYTES, bytes_of};
 #[derive(Debug)]
 pub(crate) struct ReadJob {
     pub asker: Asker,
-    /// For a conditional read: the digest of the asker's own answer.
-    pub known: Option<u128>,
     /// What is known so far.
     pub answer: ReadAnswer,
     /// Records, pages and commits still awaited.
@@ -50,10 +48,9 @@ pub(crate) struct ReadJob {
 
 impl ReadJob {
     #[must_use]
-    pub(crate) fn new(asker: Asker, known: Option<u128>, limit: AnswerLimit, charge: Charge) -> Self {
+    pub(crate) fn new(asker: Asker, limit: AnswerLimit, charge: Charge) -> Self {
         Self {
             asker,
-            known,
             answer: ReadAnswer::default(),
             awaited: 0,
             failed: false,
@@ -149,7 +146,7 @@ impl LocalReplica {
     /// asker is refused, or answered later.
     pub(crate) fn read(
         &mut self,
-        (asker, known): (Asker, Option<u128>),
+        asker: Asker,
         want: &ReadWant,
         site: &mut Site,
         cache: &mut dyn CachedRecords,
@@ -163,7 +160,7 @@ impl LocalReplica {
             return None;
         }
         let charge = site.backlog.charge(Account::Reads, JOB_BYTES);
-        let mut job = ReadJob::new(asker, known, want.limit(), charge);
+        let mut job = ReadJob::new(asker, want.limit(), charge);
         let id = self.new_job_id();
         match want {
             ReadWant::Records { keys, .. } => {
@@ -285,20 +282,6 @@ impl LocalReplica {
         // The partition's clear must be durable before it hides anything.
         let is_held = is_held || self.unanswered.contains(&self.cleared.commit_of(key));
         !site.out_of_service && !is_held && site.replica_states.is_complete(site.routing.place_of(key))
-    }
-
-    /// The durable record, if it [may be shown](Self::may_show_stored) and is available without waiting.
-    pub(crate) fn at_hand<'a>(
-        &self,
-        key: &RecordKey,
-        bucket: &Bucket,
-        site: &Site,
-        storage: &'a mut impl CachedRecords,
-    ) -> Option<Option<&'a Arc<Record>>> {
-        if !self.may_show_stored(key, site) {
-            return None;
-        }
-        storage.at_hand(key, bucket.storage)
     }
 
     /// Adds the record to the answer of a batch of release 0.4.0, if [`Self::read`] would answer a read of this epoch
@@ -435,9 +418,9 @@ impl LocalReplica {
         if job.awaited == 0
             && let Some(ReplicaJob::Read(job)) = self.jobs.remove(&id)
         {
-            let ReadJob { asker, known, .. } = job;
+            let asker = job.asker;
             if let Some(answer) = job.into_answer(site) {
-                asker.answer(answer, known, site);
+                asker.answer(answer, site);
             }
         }
     }

@@ -1,7 +1,7 @@
 //! Wire format of a bundle: its items, one after another. The commonest items have short forms, which are read and
 //! written without an allocation of their own. Numbers are LEB128 unless a type is given, which is little-endian.
 //!
-//! A conditional read and its short answer have no other form, so alone they travel as a bundle of one.
+//! A comparison and its reply have no other form, so alone they travel as a bundle of one.
 
 use std::sync::Arc;
 
@@ -18,27 +18,33 @@ use crate::model::key::RecordKey;
 use crate::model::read::ReadWant;
 use crate::model::storage::{Range, Space};
 use crate::protocol::bundle::BUNDLE_ITEMS_MAX;
+use crate::protocol::comparison::{COMPARED_READS_MAX, Compare, CompareReply, ComparedRead};
 use crate::protocol::message::{Message, Read, ReadAnswer, ReadReply, Records, WriteRecords, WriteReply, WriteResult};
-use crate::protocol::wire::{EncodeError, WireError, v1};
+use crate::protocol::wire::{EncodeError, WireError, forward, v1};
 
 // The forms of an item, by its first byte:
 // 0 any item:       length, a packet without header fields
-// 1 read:           op u64, attempt, epoch, bytes max, count, (length, name)*
-// 2 range read:     op u64, attempt, epoch, bytes max, records max, above, bucket, length, start, length, end
-// 3 conditional:    digest u128, a read or a range read
-// 4 not modified:   op u64, attempt
+// 1 read:           op u64, attempt, epoch, names
+// 2 range read:     op u64, attempt, epoch, range
+// 3 comparison:     op u64, count, (digest u128, epoch, 1 and names or 2 and range)*
+// 4 its reply:      op u64, same, different
 // 5 whole answer:   op u64, attempt, records, count, (partition, bucket, clock)*
 // 6 write:          op u64, attempt, epoch, receiver, token u64, frees space u8, records
 // 7 write has won:  op u64, attempt
+// 8 forward, and 9 its reply: see `forward.rs`
+//   names:          bytes max, count, (length, name)*
+//   range:          bytes max, records max, above, bucket, length, start, length, end
 //   records:        count, (length, name, length u32, stored form)*
 const ANY: u8 = 0;
 const READ: u8 = 1;
 const RANGE_READ: u8 = 2;
-const CONDITIONAL: u8 = 3;
-const NOT_MODIFIED: u8 = 4;
+const COMPARE: u8 = 3;
+const COMPARE_REPLY: u8 = 4;
 const WHOLE_ANSWER: u8 = 5;
 const WRITE: u8 = 6;
 const WRITE_HAS_WON: u8 = 7;
+const FORWARD: u8 = 8;
+const FORWARD_REPLY: u8 = 9;
 
 /// The shortest name with its length. It bounds what a count may make the reader allocate.
 const NAME_BYTES_MIN: usize = 15;
@@ -55,12 +61,21 @@ pub(super) fn pack(items: &[Message], pack_any: PackAny) -> Result<Bytes, Encode
             Message::Read(read) if !matches!(read.want, ReadWant::Range { summary: Some(_), .. }) => {
                 push_read(read, &mut out)
             }
-            Message::ConditionalRead(read, digest) => {
-                out.push(CONDITIONAL);
-                out.extend_from_slice(&digest.to_le_bytes());
-                push_read(read, &mut out);
+            Message::Compare(compare) => push_compare(compare, &mut out),
+            Message::CompareReply(reply) => {
+                out.push(COMPARE_REPLY);
+                out.extend_from_slice(&reply.op.0.to_le_bytes());
+                push_varint(&mut out, reply.same);
+                push_varint(&mut out, reply.different);
             }
-            Message::NotModified { op, attempt } => push_head(NOT_MODIFIED, *op, *attempt, &mut out),
+            Message::Forward(item) if forward::is_short(item) => {
+                out.push(FORWARD);
+                forward::push(item, &mut out);
+            }
+            Message::ForwardReply(reply) if forward::is_short_reply(reply) => {
+                out.push(FORWARD_REPLY);
+                forward::push_reply(reply, &mut out);
+            }
             Message::ReadReply(reply) if is_whole(&reply.answer) => push_answer(reply, &mut out),
             Message::Write(write)
                 if let (Some(op), None, [session]) = (write.op, write.fallback_for, &write.sessions[..]) =>
@@ -120,18 +135,26 @@ fn any(cursor: &mut Cursor<'_>, unpack_any: UnpackAny) -> Result<Message, WireEr
 }
 
 fn short(form: u8, cursor: &mut Cursor<'_>) -> Result<Message, Malformed> {
-    if form == CONDITIONAL {
-        let digest = u128::from(cursor.u64()?) | u128::from(cursor.u64()?) << 64;
-        let form = cursor.u8()?;
-        return Ok(Message::ConditionalRead(read(form, cursor)?, digest));
-    }
-    if matches!(form, READ | RANGE_READ) {
-        return read(form, cursor).map(Message::Read);
-    }
     let op = OpId(cursor.u64()?);
+    match form {
+        COMPARE => return compare(op, cursor).map(Message::Compare),
+        COMPARE_REPLY => {
+            let same = cursor.varint()?;
+            let different = cursor.varint()?;
+            return Ok(Message::CompareReply(CompareReply { op, same, different }));
+        }
+        FORWARD => return forward::read(op, cursor).map(Message::Forward),
+        FORWARD_REPLY => return forward::read_reply(op, cursor).map(Message::ForwardReply),
+        _ => {}
+    }
     let attempt = number(cursor)?;
     Ok(match form {
-        NOT_MODIFIED => Message::NotModified { op, attempt },
+        READ | RANGE_READ => Message::Read(Read {
+            op,
+            attempt,
+            epoch: Epoch(cursor.varint()?),
+            want: want(form, cursor)?,
+        }),
         WHOLE_ANSWER => {
             let answer = answer(cursor)?;
             Message::ReadReply(ReadReply { op, attempt, answer })
@@ -160,14 +183,48 @@ fn push_head(form: u8, op: OpId, attempt: u16, out: &mut Vec<u8>) {
 }
 
 fn push_read(read: &Read, out: &mut Vec<u8>) {
-    let form = match read.want {
+    push_head(form_of(&read.want), read.op, read.attempt, out);
+    push_varint(out, read.epoch.0);
+    push_want(&read.want, out);
+}
+
+fn push_compare(compare: &Compare, out: &mut Vec<u8>) {
+    out.reserve(64 * compare.reads.len());
+    out.push(COMPARE);
+    out.extend_from_slice(&compare.op.0.to_le_bytes());
+    push_varint(out, compare.reads.len() as u64);
+    for read in &compare.reads {
+        out.extend_from_slice(&read.digest.to_le_bytes());
+        push_varint(out, read.epoch.0);
+        out.push(form_of(&read.want));
+        push_want(&read.want, out);
+    }
+}
+
+fn compare(op: OpId, cursor: &mut Cursor<'_>) -> Result<Compare, Malformed> {
+    let reads = list(cursor, size_of::<u128>(), |cursor| {
+        let digest = u128::from(cursor.u64()?) | u128::from(cursor.u64()?) << 64;
+        let epoch = Epoch(cursor.varint()?);
+        let form = cursor.u8()?;
+        let want = want(form, cursor)?;
+        Ok(ComparedRead { epoch, want, digest })
+    })?;
+    if reads.len() > COMPARED_READS_MAX {
+        return Err(Malformed);
+    }
+    Ok(Compare { op, reads })
+}
+
+fn form_of(want: &ReadWant) -> u8 {
+    match want {
         ReadWant::Records { .. } => READ,
         ReadWant::Range { .. } => RANGE_READ,
-    };
-    push_head(form, read.op, read.attempt, out);
-    push_varint(out, read.epoch.0);
-    push_varint(out, read.want.bytes_max() as u64);
-    match &read.want {
+    }
+}
+
+fn push_want(want: &ReadWant, out: &mut Vec<u8>) {
+    push_varint(out, want.bytes_max() as u64);
+    match want {
         ReadWant::Records { keys, .. } => {
             push_varint(out, keys.len() as u64);
             keys.iter().for_each(|key| push_bytes(out, key.as_bytes()));
@@ -190,12 +247,9 @@ fn push_read(read: &Read, out: &mut Vec<u8>) {
     }
 }
 
-fn read(form: u8, cursor: &mut Cursor<'_>) -> Result<Read, Malformed> {
-    let op = OpId(cursor.u64()?);
-    let attempt = number(cursor)?;
-    let epoch = Epoch(cursor.varint()?);
+fn want(form: u8, cursor: &mut Cursor<'_>) -> Result<ReadWant, Malformed> {
     let bytes_max = number(cursor)?;
-    let want = match form {
+    Ok(match form {
         READ => {
             let keys = list(cursor, NAME_BYTES_MIN, name)?;
             // As in the prost form, 0 sets no limit.
@@ -214,12 +268,6 @@ fn read(form: u8, cursor: &mut Cursor<'_>) -> Result<Read, Malformed> {
             summary: None,
         },
         _ => return Err(Malformed),
-    };
-    Ok(Read {
-        op,
-        epoch,
-        attempt,
-        want,
     })
 }
 

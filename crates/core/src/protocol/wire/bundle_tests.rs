@@ -6,17 +6,39 @@ use bytes::{Bytes, BytesMut};
 
 use crate::base::id::{BucketId, Epoch, NodeId, OpId};
 use crate::model::causality::{LwwRecord, Record};
+use crate::model::command::{Command, Options, Target, UpdateKey};
 use crate::model::key::RecordKey;
+use crate::model::keyspace::{Update, UpdateReply};
+use crate::model::outcome::{Answered, Outcome};
 use crate::model::read::ReadWant;
 use crate::model::storage::{Range, Space};
 use crate::protocol::bundle::BUNDLE_ITEMS_MAX;
+use crate::protocol::comparison::{COMPARED_READS_MAX, Compare, CompareReply, ComparedRead};
 use crate::protocol::message::{
-    Envelope, Message, Read, ReadAnswer, ReadReply, Refusal, Refused, WriteRecords, WriteReply, WriteResult,
+    Envelope, Forward, ForwardReply, Message, Read, ReadAnswer, ReadReply, Refusal, Refused, WriteRecords, WriteReply,
+    WriteResult,
 };
 use crate::protocol::wire::tests::{framed, hex, pulse};
 use crate::protocol::wire::{decode, encode};
 
 const OP: OpId = OpId(9);
+const COMPARE_REPLY: Message = Message::CompareReply(CompareReply {
+    op: OP,
+    same: 5,
+    different: 2,
+});
+
+fn compare(count: usize, want: ReadWant) -> Message {
+    let read = ComparedRead {
+        epoch: Epoch(3),
+        want,
+        digest: 6,
+    };
+    Message::Compare(Compare {
+        op: OP,
+        reads: vec![read; count],
+    })
+}
 
 fn is_read(message: Message) -> bool {
     let mut out = BytesMut::new();
@@ -66,6 +88,34 @@ fn the_items_of_bundles_have_these_bytes_for_ever() {
         attempt,
         reason: Refusal::Busy,
     };
+    let update = UpdateKey {
+        target: Target {
+            bucket: BucketId(1),
+            key: "k".into(),
+            sort: Bytes::new(),
+        },
+        update: Update::Incr {
+            by: -1,
+            expires_at: None,
+        },
+        options: Options::default(),
+    };
+    let forward = Forward {
+        op,
+        number: 2,
+        epoch: Epoch(3),
+        command: Command::Update(update),
+        deadline_ms: 100,
+        session: 8,
+        retry: false,
+        fallback: false,
+    };
+    let answered = Answered {
+        answered: 2,
+        n: 3,
+        sloppy: false,
+    };
+    let outcome = Outcome::Updated(UpdateReply::Integer(-2), answered);
     let name = "0f0000000100000000000000056b0001";
     let record = format!("{name}1d0000000101000000000000000000000000000000000000000000000093b6ca89");
     for (item, expected) in [
@@ -74,10 +124,22 @@ fn the_items_of_bundles_have_these_bytes_for_ever() {
             format!("0109000000000000001103800201{name}"),
         ),
         (
-            Message::ConditionalRead(read(range), 6),
-            "0306000000000000000000000000000000_02090000000000000011036408040101610162".replace('_', ""),
+            Message::Read(read(range.clone())),
+            "02090000000000000011036408040101610162".into(),
         ),
-        (Message::NotModified { op, attempt }, "04090000000000000001".into()),
+        (
+            compare(1, range),
+            "0309000000000000000106000000000000000000000000000000_03026408040101610162".replace('_', ""),
+        ),
+        (COMPARE_REPLY, "0409000000000000000502".into()),
+        (
+            Message::Forward(forward),
+            "08090000000000000002036408000000000000000000_01016b00_00000000_010c0100".replace('_', ""),
+        ),
+        (
+            Message::ForwardReply(ForwardReply { op, outcome }),
+            "090900000000000000_010203_020300".replace('_', ""),
+        ),
         (
             Message::ReadReply(ReadReply { op, attempt, answer }),
             format!("0509000000000000000101{record}00"),
@@ -100,11 +162,18 @@ fn the_items_of_bundles_have_these_bytes_for_ever() {
 
 #[test]
 fn a_bundle_that_is_empty_or_too_long_or_holds_other_messages_is_refused() {
-    let item = Message::NotModified { op: OP, attempt: 17 };
+    let item = COMPARE_REPLY;
     let bundle = |count| Message::Bundle(vec![item.clone(); count]);
     let counts = [0, 2, BUNDLE_ITEMS_MAX, BUNDLE_ITEMS_MAX + 1];
     assert_eq!(counts.map(|count| is_read(bundle(count))), [false, true, true, false]);
     for other in [bundle(2), Message::Pulse] {
         assert!(!is_read(Message::Bundle(vec![item.clone(), other])));
     }
+}
+
+#[test]
+fn a_comparison_with_more_reads_than_its_reply_has_bits_is_refused() {
+    let want = ReadWant::records(vec![RecordKey::new(BucketId(1), 5, b"k", b"")]);
+    assert!(is_read(compare(COMPARED_READS_MAX, want.clone())));
+    assert!(!is_read(compare(COMPARED_READS_MAX + 1, want)));
 }

@@ -377,7 +377,7 @@ const DC_MASK: u32 = 0xffff_0000;
 const ONE_IN: u32 = 1 << 16;
 const QUORUM_IN: u32 = 2 << 16;
 
-fn pack_quorum(size: Option<QuorumSize>) -> u32 {
+pub(super) fn pack_quorum(size: Option<QuorumSize>) -> u32 {
     match size {
         None => 0,
         Some(QuorumSize::Count(count)) => u32::from(count),
@@ -392,7 +392,7 @@ fn pack_quorum(size: Option<QuorumSize>) -> u32 {
     }
 }
 
-fn unpack_quorum(code: u32) -> Result<Option<QuorumSize>, WireError> {
+pub(super) fn unpack_quorum(code: u32) -> Result<Option<QuorumSize>, WireError> {
     Ok(match code {
         0 => None,
         1..=9 => Some(QuorumSize::Count(code as u8)),

@@ -161,7 +161,7 @@ fn unpack_message(body: v1::Body) -> Result<Message, WireError> {
 fn pack_message(message: &Message) -> Result<v1::Body, EncodeError> {
     Ok(match message {
         Message::Bundle(items) => v1::Body::Bundle(bundle::pack(items, pack_message)?),
-        Message::ConditionalRead(..) | Message::NotModified { .. } => {
+        Message::Compare(_) | Message::CompareReply(_) => {
             v1::Body::Bundle(bundle::pack(std::slice::from_ref(message), pack_message)?)
         }
         Message::Read(read) => v1::Body::Read(pack_read(read)),

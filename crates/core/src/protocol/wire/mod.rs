@@ -18,6 +18,7 @@ mod bundle;
 mod bundle_tests;
 mod cluster;
 mod command;
+mod forward;
 mod frame;
 mod gossip;
 mod handshake;

@@ -350,10 +350,7 @@ impl Links {
     /// Postpones a peer's read while earlier replies are still queued, so that only the client that asks for more than
     /// the connection can carry waits. Returns what is to be handled now.
     pub fn postpone(&mut self, from: NodeId, envelope: Box<Envelope>, now: Time) -> Postponed {
-        let (Message::Read(Read { op, .. })
-        | Message::ConditionalRead(Read { op, .. }, _)
-        | Message::ReadBatch(ReadBatch { op, .. })) = &envelope.message
-        else {
+        let (Message::Read(Read { op, .. }) | Message::ReadBatch(ReadBatch { op, .. })) = &envelope.message else {
             return Postponed::No(envelope);
         };
         if !self.postpones_reads_of(from) {
@@ -379,7 +376,7 @@ impl Links {
         let mut postponed = outgoing.postponed();
         let (since, oldest) = postponed.front()?;
         if since.ms_until(now) > POSTPONED_MS_MAX
-            && let Message::Read(read) | Message::ConditionalRead(read, _) = &oldest.message
+            && let Message::Read(read) = &oldest.message
         {
             let late = Resumed::TooLate(read.op, read.attempt);
             postponed.pop_front();
@@ -450,7 +447,7 @@ fn bytes_max(message: &Message, bytes: usize, queue_bytes_max: usize) -> Option<
         // The items of a refused bundle are offered again one by one, each with its own limit.
         Message::Bundle(_) => (message.urgency() == Urgency::Client).then_some(queue_bytes_max / 4),
         Message::Read(_)
-        | Message::ConditionalRead(..)
+        | Message::Compare(_)
         | Message::ReadReply(_)
         | Message::ReadBatch(_)
         | Message::ReadBatchReply(_)
@@ -467,7 +464,7 @@ fn bytes_max(message: &Message, bytes: usize, queue_bytes_max: usize) -> Option<
         // Refusing is safe: a peer that misses a change of subscriptions copies the whole registry.
         Message::Presence(_) => Some(queue_bytes_max / 4),
         Message::WriteReply(_)
-        | Message::NotModified { .. }
+        | Message::CompareReply(_)
         | Message::WriteBatchReply(_)
         | Message::ForwardReply(_)
         | Message::Refused(_)

@@ -42,13 +42,13 @@ impl CachedRecords for Disk {
         range: &Range,
         class: StorageClass,
         size: PageSize,
-        visit: &mut dyn FnMut(&RecordKey, &[u8]),
+        visit: &mut dyn FnMut(&RecordKey, Kept<'_>),
     ) -> Option<Option<Bytes>> {
         let page = self
             .page_at_hand(range, class, size)
             .filter(|page| class == StorageClass::Disk && page.damaged.is_empty())?;
         for (key, record) in &page.records {
-            visit(key, &codec::encode(record));
+            visit(key, Kept::Encoded(&codec::encode(record)));
         }
         Some(page.next)
     }

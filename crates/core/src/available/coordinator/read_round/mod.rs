@@ -1,5 +1,5 @@
 //! Quorum read with read repair: counts and merges the replies of a partition's replicas, writes back before a strict
-//! answer, and finally repairs stale replicas. Gets, views, listings and updates all read this way.
+//! answer, and finally repairs stale replicas. Reads that no comparison has settled go this way.
 //!
 //! ```text
 //! ask the replicas ──r counted──▶ (strict: too few replicas hold it ──write back──▶) ready ──all answered──▶ repair
@@ -22,6 +22,7 @@ use crate::available::coordinator::replica_choice::{Breadth, Spares, take_spares
 use crate::available::coordinator::ring_mismatch::{OtherRing, never_comes};
 use crate::base::id::{Epoch, NodeId};
 use crate::base::mutants::{Mutant, active};
+use crate::base::time::Time;
 use crate::cluster::ring::Partitions;
 use crate::model::causality::Record;
 use crate::model::key::RecordKey;
@@ -58,8 +59,6 @@ pub(crate) struct ReadRound {
     r: QuorumSize,
     tally: Tally,
     answers: Vec<(NodeId, ReadAnswer)>,
-    /// Peers whose answer equals the local one. They join `answers` only once another answer differs.
-    unmodified: SmallVec<[NodeId; 4]>,
     sources: Sources,
     /// Fallbacks (nodes that keep hints for replicas that are down) may be asked, and were not yet.
     may_ask_fallbacks: bool,
@@ -71,7 +70,9 @@ pub(crate) struct ReadRound {
     /// The caller may wait for more than a quorum, so a long answer is fetched even after the quorum is reached.
     pub needs_late_answers: bool,
     write_back: Option<Box<WriteBack>>,
-    spares: Option<Spares>,
+    spares: Spares,
+    /// When the spares are asked after all.
+    spares_due: Time,
     /// Accounts for the memory that the round holds after the reply, while it waits to do read repair.
     charge: Option<Charge>,
 }
@@ -104,6 +105,15 @@ impl Sources {
         Self {
             breadth,
             ..Self::all(strict)
+        }
+    }
+
+    /// For a read whose comparison was disputed.
+    #[must_use]
+    pub(crate) fn near() -> Self {
+        Self {
+            breadth: Breadth::Near,
+            ..Self::all(false)
         }
     }
 }
@@ -146,7 +156,6 @@ impl ReadRound {
             r,
             tally: Tally::new(replicas, r.need_or_all(replicas, site.routing.own_dc())),
             answers: Vec::new(),
-            unmodified: SmallVec::new(),
             sources,
             may_ask_fallbacks: false,
             want,
@@ -155,7 +164,8 @@ impl ReadRound {
             bytes_max: usize::MAX,
             needs_late_answers: false,
             write_back: None,
-            spares: None,
+            spares: Spares::default(),
+            spares_due: Time::NEVER,
             charge: None,
         };
         round.ask(replicas.epoch, site);
@@ -178,13 +188,17 @@ impl ReadRound {
                 is_short |= self.matters(replica.dc);
             }
         }
-        let breadth = self.sources.breadth;
-        self.spares = take_spares(&mut reachable, &self.tally, breadth, self.meta, site);
-        let ask: SmallVec<[NodeId; 3]> = reachable.iter().map(|replica| replica.node).collect();
-        match breadth {
-            Breadth::Quorum => site.ask_reads_conditionally(&ask, self.attempt, &self.want),
-            Breadth::All => site.ask_reads(&ask, self.attempt, &self.want),
+        let is_wide = self.sources.breadth == Breadth::Quorum && site.wide_reads.take(site.now.time);
+        let breadth = if is_wide { Breadth::Near } else { self.sources.breadth };
+        self.spares = take_spares(&mut reachable, &self.tally, breadth, site);
+        if !self.spares.nodes.is_empty() {
+            self.spares_due = Time(site.now.time.0 + self.spares.after_us);
+            site.looks.insert(self.spares_due, self.meta.id);
         }
+        let ask: SmallVec<[NodeId; 3]> = reachable.iter().map(|replica| replica.node).collect();
+        site.stats.remote_reads += u64::from(ask.iter().any(|node| *node != site.id));
+        site.stats.reads_held_back += u64::from(!self.spares.slow.is_empty());
+        site.ask_reads(&ask, self.attempt, &self.want);
         if is_short {
             self.ask_fallbacks(site);
         }
@@ -226,8 +240,7 @@ impl ReadRound {
         self.replicas = replicas;
         self.answers.clear();
         self.write_back = None;
-        self.unmodified.clear();
-        self.spares = None;
+        self.spares = Spares::default();
         self.may_ask_fallbacks = false;
         self.attempt.number = site.next_attempt();
     }
@@ -267,7 +280,6 @@ impl ReadRound {
     pub(crate) fn on(&mut self, event: Event, site: &mut Site) -> RoundState {
         match event {
             Event::Read(from, attempt, answer) if attempt == self.attempt.number => self.on_answer(from, answer, site),
-            Event::NotModified(from, attempt) if attempt == self.attempt.number => self.on_not_modified(from, site),
             Event::Refused(_, attempt, _) if attempt != 0 && attempt != self.attempt.number => {}
             Event::Refused(from, _, reason) => match never_comes(from, site) {
                 Some(cause) if reason == Refusal::WrongEpoch && !self.is_ready() => return RoundState::Failed(cause),
@@ -285,7 +297,8 @@ impl ReadRound {
             | Event::Wrote(..)
             | Event::Changed(_)
             | Event::Forwarded(..)
-            | Event::NotModified(..)
+            | Event::Compared(_)
+            | Event::CompareReply(..)
             | Event::LockGranted
             | Event::Coalesced(_)
             | Event::Child(..) => {}
@@ -296,9 +309,12 @@ impl ReadRound {
 
     /// Asks the spares that can count if the others take long, or if too many of those have failed.
     fn call_if_needed(&mut self, site: &mut Site) {
-        let Some(spares) = &self.spares else { return };
+        let spares = &self.spares;
+        if spares.nodes.is_empty() {
+            return;
+        }
         let is_needed = match self.tally.verdict_without(&spares.nodes) {
-            Verdict::Pending => site.now.time >= spares.until && !active(Mutant::SparesUnasked),
+            Verdict::Pending => site.now.time >= self.spares_due && !active(Mutant::SparesUnasked),
             Verdict::Reached => false,
             Verdict::Unreachable => true,
         };
@@ -311,13 +327,13 @@ impl ReadRound {
 
     /// A damaged record is repaired only from the answers of all replicas, so this asks all spares but the slow ones.
     fn call_for_repair(&mut self, site: &mut Site) {
-        let Some(spares) = &self.spares else { return };
+        let spares = &self.spares;
         let prompt = spares.nodes.iter().copied().filter(|node| !spares.slow.contains(node));
         self.call(&SmallVec::<[_; 4]>::from_iter(prompt), site);
     }
 
     fn call(&mut self, nodes: &[NodeId], site: &mut Site) {
-        let Some(spares) = &mut self.spares else { return };
+        let spares = &mut self.spares;
         spares.nodes.retain(|node| !nodes.contains(node));
         site.stats.slow_replicas_called += nodes.iter().filter(|node| spares.slow.contains(node)).count() as u64;
         site.ask_reads(nodes, self.attempt, &self.want);
@@ -359,29 +375,6 @@ impl ReadRound {
         self.merge(&self.answers[..shown])
     }
 
-    /// As [`Self::merged`], for a caller that asks once. If only one answer has come and no other will, there is
-    /// nothing to repair, and its records are not copied.
-    #[must_use]
-    pub(crate) fn take_merged(&mut self) -> Merged {
-        if self.write_back.is_none()
-            && self.is_complete()
-            && let [(_, only)] = &mut self.answers[..]
-            && only.is_plain()
-            && only.complete_up_to.is_none()
-        {
-            let mut cleared = std::mem::take(&mut only.cleared);
-            cleared.sort_unstable();
-            return Merged {
-                partitions: self.partitions,
-                records: std::mem::take(&mut only.records),
-                complete_up_to: None,
-                highest: only.highest,
-                cleared,
-            };
-        }
-        self.merged()
-    }
-
     fn merge(&self, answers: &[(NodeId, ReadAnswer)]) -> Merged {
         let is_range = matches!(self.want, ReadWant::Range { .. });
         Merged::of(answers, self.partitions, |node| {
@@ -419,7 +412,7 @@ impl ReadRound {
     }
 
     fn is_spare(&self, node: NodeId) -> bool {
-        self.spares.as_ref().is_some_and(|spares| spares.nodes.contains(&node))
+        self.spares.nodes.contains(&node)
     }
 
     /// Whose answers count so far.
@@ -491,34 +484,7 @@ impl ReadRound {
         if !answer.damaged.is_empty() {
             self.call_for_repair(site);
         }
-        // Most rounds get one answer, and then "not modified".
-        self.answers.reserve_exact(1);
         self.answers.push((from, answer));
-        self.add_unmodified(site);
-    }
-
-    fn on_not_modified(&mut self, from: NodeId, site: &mut Site) {
-        if !self.tally.waiting().any(|node| node == from) {
-            return;
-        }
-        // Only a peer with a bug says this of a read that was not conditional.
-        if self.sources.breadth == Breadth::All || !self.tally.has_counted(site.id) {
-            return self.on_failed(from, site);
-        }
-        self.tally.count(from);
-        self.unmodified.push(from);
-        self.add_unmodified(site);
-    }
-
-    /// Gives each peer that has said "not modified" a copy of the local answer, once there is something to repair.
-    fn add_unmodified(&mut self, site: &Site) {
-        if self.unmodified.is_empty() || self.answers.len() < 2 {
-            return;
-        }
-        let own = self.answers.iter().find(|(node, _)| *node == site.id);
-        let (_, own) = own.expect("the local answer was counted").clone();
-        let copies = self.unmodified.drain(..).map(|node| (node, own.clone()));
-        self.answers.extend(copies);
     }
 
     fn on_failed(&mut self, node: NodeId, site: &mut Site) {

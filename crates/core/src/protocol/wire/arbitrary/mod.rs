@@ -26,6 +26,7 @@ use crate::model::outcome::{Answered, Cause, Certainty, Failure, Outcome, Writte
 use crate::model::quorum::{DcId, QuorumSize};
 use crate::model::storage::{Generation, Range, Space};
 use crate::protocol::anti_entropy::{AntiEntropyMessage, Level, TreeSet};
+use crate::protocol::comparison::{Compare, CompareReply, ComparedRead};
 use crate::protocol::message::{
     BatchedWrite, Boot, BootReply, Envelope, Forward, ForwardReply, Generations, Message, Pull, PullReply, Read,
     ReadReply, Refusal, Refused, WriteBatch, WriteRecords, WriteReply, WriteResult,
@@ -487,8 +488,15 @@ fn item() -> impl Strategy<Value = Message> {
             }),
             _,
         ) if summary.is_some() || range.end.as_ref().is_some_and(|end| end.is_empty()) => None,
-        (Message::Read(read), 0) => Some(Message::ConditionalRead(read, digest)),
-        (Message::ReadReply(ReadReply { op, attempt, .. }), 0) => Some(Message::NotModified { op, attempt }),
+        (Message::Read(Read { op, epoch, want, .. }), 0) => {
+            let reads = vec![ComparedRead { epoch, want, digest }; digest as usize % 3];
+            Some(Message::Compare(Compare { op, reads }))
+        }
+        (Message::ReadReply(ReadReply { op, .. }), 0) => Some(Message::CompareReply(CompareReply {
+            op,
+            same: digest as u64,
+            different: (digest >> 64) as u64,
+        })),
         (Message::ReadReply(mut reply), 1) => {
             reply.answer = crate::protocol::message::ReadAnswer {
                 records: reply.answer.records,
