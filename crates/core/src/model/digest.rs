@@ -53,6 +53,6 @@ fn hash_of(key: &RecordKey, record: Kept<'_>) -> u128 {
     let seed = XxHash3_64::oneshot(key.as_bytes());
     match record {
         Kept::Encoded(stored) => XxHash3_128::oneshot_with_seed(seed, stored),
-        Kept::Decoded(record) => XxHash3_128::oneshot_with_seed(seed, &codec::encode(record)),
+        Kept::Decoded(record) => codec::seeded_hash(seed, record),
     }
 }

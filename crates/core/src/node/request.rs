@@ -51,7 +51,8 @@ impl Node {
         self.hand_out(out);
     }
 
-    /// A step with `Input::Stored`, which may let a job read further records.
+    /// A step with `Input::Stored`, which may let a job read further records. One for the writes of clients leaves
+    /// the timers to ticks.
     pub fn stored(
         &mut self,
         now: Now,
@@ -61,8 +62,11 @@ impl Node {
         out: &mut Outbox,
     ) {
         self.enter(now, out);
+        let is_of_clients = self.local_replica.is_commit_of_clients(token);
         self.on_stored(token, reply, Some(storage));
-        self.run_timers();
+        if !is_of_clients {
+            self.run_timers();
+        }
         self.finish_step(storage);
         self.hand_out(out);
     }

@@ -6,6 +6,8 @@ use crate::model::read::ReadWant;
 
 /// The most reads in a comparison. The reply has one bit for each.
 pub(crate) const COMPARED_READS_MAX: usize = u64::BITS as usize;
+/// A comparison is closed once its reads have passed so many bytes. Hashing them takes about a millisecond.
+pub(crate) const COMPARED_BYTES_MAX: usize = 2 << 20;
 
 /// Reads that the sender has answered from its own replica.
 #[derive(Clone, PartialEq, Debug)]

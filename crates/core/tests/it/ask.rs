@@ -60,3 +60,11 @@ pub fn items(message: &Message) -> &[Message] {
         other => std::slice::from_ref(other),
     }
 }
+
+/// How many reads an item asks for.
+pub fn reads_in(item: &Message) -> usize {
+    match item {
+        Message::Compare(compare) => compare.reads.len(),
+        item => usize::from(matches!(item, Message::Read(_))),
+    }
+}

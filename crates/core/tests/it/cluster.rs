@@ -26,7 +26,7 @@ use torc_core::protocol::tombstone_gc::GcMessage;
 use torc_core::protocol::wire;
 use torc_core::protocol::work::{PaceChange, Work};
 
-pub use crate::ask::{delete, get, items, keys, put, target};
+pub use crate::ask::{delete, get, items, keys, put, reads_in, target};
 use crate::disk::Disk;
 
 pub const DEFAULT: BucketId = BucketId(1);
@@ -71,7 +71,7 @@ pub struct Cluster {
     /// The disks of these write only when they are told to sync.
     pub stalled: Vec<NodeId>,
     /// What they were asked.
-    unanswered: Vec<(NodeId, Token, StoreOp)>,
+    pub unanswered: Vec<(NodeId, Token, StoreOp)>,
     /// These are not told that contexts may be folded.
     pub misses_folds: Vec<NodeId>,
     pub now: Now,
@@ -209,43 +209,6 @@ impl Cluster {
     pub fn stand_still_for_ms(&mut self, ms: u64) {
         self.now.time = self.now.time.plus_ms(ms);
         self.now.wall.0 += ms;
-    }
-
-    /// The disks that slept answer what they were asked.
-    pub fn wake(&mut self) {
-        self.asleep.clear();
-        self.slow_to_load.clear();
-        for (id, token, op) in std::mem::take(&mut self.unanswered) {
-            let reply = self.store(id, op);
-            self.step(id, Input::Stored { token, reply });
-        }
-        self.deliver();
-    }
-
-    /// A disk answers what it was asked so far.
-    pub fn sync(&mut self, node: NodeId) {
-        for (id, token, op) in Vec::from_iter(self.unanswered.extract_if(.., |asked| asked.0 == node)) {
-            let reply = self.store(id, op);
-            self.step(id, Input::Stored { token, reply });
-        }
-    }
-
-    /// A disk makes only its oldest commit of records durable.
-    pub fn sync_first(&mut self, node: NodeId) {
-        let is_commit = |asked: &(_, _, StoreOp)| asked.0 == node && matches!(asked.2, StoreOp::Commit { .. });
-        let at = self.unanswered.iter().position(is_commit).expect("a commit waits");
-        let (id, token, op) = self.unanswered.remove(at);
-        let reply = self.store(id, op);
-        self.step(id, Input::Stored { token, reply });
-    }
-
-    /// How many records a stalled disk has been asked to commit.
-    pub fn records_unsynced(&self, node: NodeId) -> usize {
-        let records = |(asker, _, op): &(NodeId, Token, StoreOp)| match op {
-            StoreOp::Commit { writes, .. } if *asker == node => writes.len(),
-            _ => 0,
-        };
-        self.unanswered.iter().map(records).sum()
     }
 
     /// Takes the messages for a node off the wire, to be delivered later.
@@ -618,13 +581,5 @@ impl Cluster {
                 self.step(to, Input::Message { from, envelope });
             }
         }
-    }
-}
-
-/// How many reads an item asks for.
-pub fn reads_in(item: &Message) -> usize {
-    match item {
-        Message::Compare(compare) => compare.reads.len(),
-        item => usize::from(matches!(item, Message::Read(_))),
     }
 }

@@ -1,13 +1,51 @@
 //! How the disks of the test cluster answer what their nodes ask of a store.
 
-use torc_core::base::id::NodeId;
+use torc_core::base::id::{NodeId, Token};
 use torc_core::consistent::records;
 use torc_core::model::causality::codec;
 use torc_core::model::storage::{Meta, StoreError, StoreOp, StoreReply};
+use torc_core::protocol::effect::Input;
 
 use crate::cluster::Cluster;
 
 impl Cluster {
+    /// The disks that slept answer what they were asked.
+    pub fn wake(&mut self) {
+        self.asleep.clear();
+        self.slow_to_load.clear();
+        for (id, token, op) in std::mem::take(&mut self.unanswered) {
+            let reply = self.store(id, op);
+            self.step(id, Input::Stored { token, reply });
+        }
+        self.deliver();
+    }
+
+    /// A disk answers what it was asked so far.
+    pub fn sync(&mut self, node: NodeId) {
+        for (id, token, op) in Vec::from_iter(self.unanswered.extract_if(.., |asked| asked.0 == node)) {
+            let reply = self.store(id, op);
+            self.step(id, Input::Stored { token, reply });
+        }
+    }
+
+    /// A disk makes only its oldest commit of records durable.
+    pub fn sync_first(&mut self, node: NodeId) {
+        let is_commit = |asked: &(_, _, StoreOp)| asked.0 == node && matches!(asked.2, StoreOp::Commit { .. });
+        let at = self.unanswered.iter().position(is_commit).expect("a commit waits");
+        let (id, token, op) = self.unanswered.remove(at);
+        let reply = self.store(id, op);
+        self.step(id, Input::Stored { token, reply });
+    }
+
+    /// How many records a stalled disk has been asked to commit.
+    pub fn records_unsynced(&self, node: NodeId) -> usize {
+        let records = |(asker, _, op): &(NodeId, Token, StoreOp)| match op {
+            StoreOp::Commit { writes, .. } if *asker == node => writes.len(),
+            _ => 0,
+        };
+        self.unanswered.iter().map(records).sum()
+    }
+
     pub fn store(&mut self, id: NodeId, op: StoreOp) -> StoreReply {
         let disk = self.disks.get_mut(&id).expect("a disk");
         match op {

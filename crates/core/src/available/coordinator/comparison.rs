@@ -6,7 +6,6 @@ use smallvec::SmallVec;
 
 use crate::available::coordinator::lifecycle::OperationProgress;
 use crate::available::coordinator::replica_choice::{Breadth, take_spares};
-use crate::available::replica::cached_reads::COMPARED_BYTES_MAX;
 use crate::base::features;
 use crate::base::id::{NodeId, OpId, Place};
 use crate::base::mutants::{Mutant, active};
@@ -14,7 +13,7 @@ use crate::base::time::Time;
 use crate::model::command::Command;
 use crate::model::outcome::{Answered, Outcome};
 use crate::model::quorum::{QuorumSize, Replicas, Tally, Verdict};
-use crate::protocol::comparison::{COMPARED_READS_MAX, Compare, ComparedRead};
+use crate::protocol::comparison::{COMPARED_BYTES_MAX, COMPARED_READS_MAX, Compare, ComparedRead};
 use crate::protocol::message::Message;
 use crate::site::Site;
 use crate::site::event::{Compared, Event};

@@ -165,8 +165,10 @@ impl Replication {
                 replication.record_missed(node, site);
             }
         }
-        away.iter().for_each(|replica| replication.tally.fail(replica.node));
-        replication.replace(&away, site);
+        if !away.is_empty() {
+            away.iter().for_each(|replica| replication.tally.fail(replica.node));
+            replication.replace(&away, site);
+        }
         replication
     }
 

@@ -158,10 +158,12 @@ impl Updating {
         let read_size = plan.read_size(&command.options, site)?;
         let write_need = plan.write_need(&command.options, site)?;
         validate::writable(&plan, plan.write_size(&command.options), command.options.strict, site)?;
-        let reading = Tally::new(
-            &plan.replicas,
-            read_size.need_or_all(&plan.replicas, site.routing.own_dc()),
-        );
+        let reading = || {
+            Tally::new(
+                &plan.replicas,
+                read_size.need_or_all(&plan.replicas, site.routing.own_dc()),
+            )
+        };
         validate::reachable(&plan, reading, command.options.strict, site)?;
         let want = keyspace::want_of(&command.update);
         validate::one_step(&want)?;

@@ -119,12 +119,12 @@ pub(crate) fn need(name: &str, size: QuorumSize, replicas: &[Replica], site: &Si
 /// # Errors
 /// `NotEnoughReplicas`.
 pub(crate) fn writable(plan: &CheckedTarget, size: QuorumSize, strict: bool, site: &Site) -> Result<(), Failure> {
-    let are_all_reachable = plan.replicas.writers().all(|replica| site.is_reachable(replica.node));
-    if are_all_reachable && !plan.replicas.is_empty() {
-        return Ok(());
-    }
-    let tally = Tally::of_write(&plan.replicas, size, site.routing.own_dc());
-    reachable(plan, tally, strict, site)
+    reachable(
+        plan,
+        || Tally::of_write(&plan.replicas, size, site.routing.own_dc()),
+        strict,
+        site,
+    )
 }
 
 /// Refuses at once if fewer nodes are reachable than a tally needs. Unless `strict`, fallbacks (non-replicas that keep
@@ -132,8 +132,17 @@ pub(crate) fn writable(plan: &CheckedTarget, size: QuorumSize, strict: bool, sit
 ///
 /// # Errors
 /// `NotEnoughReplicas`.
-pub(crate) fn reachable(plan: &CheckedTarget, mut tally: Tally, strict: bool, site: &Site) -> Result<(), Failure> {
+pub(crate) fn reachable(
+    plan: &CheckedTarget,
+    tally: impl FnOnce() -> Tally,
+    strict: bool,
+    site: &Site,
+) -> Result<(), Failure> {
     let is_away = |replica: &Replica| !site.is_reachable(replica.node);
+    if !plan.replicas.is_empty() && !plan.replicas.writers().any(|replica| is_away(&replica)) {
+        return Ok(());
+    }
+    let mut tally = tally();
     let away: SmallVec<[Replica; 3]> = plan.replicas.writers().filter(is_away).collect();
     let mut reachable = plan.replicas.iter().filter(|replica| !is_away(replica)).count() as u8;
     away.iter().for_each(|replica| tally.fail(replica.node));

@@ -10,7 +10,7 @@ use crate::available::replica::held::Current;
 use crate::available::replica::reads::page_size;
 use crate::available::replica::service::LocalReplica;
 use crate::base::id::NodeId;
-use crate::base::limits::{PAGE_BYTES_MAX, STEP_RECORDS_MAX};
+use crate::base::limits::STEP_RECORDS_MAX;
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Hlc;
 use crate::model::causality::codec;
@@ -18,12 +18,10 @@ use crate::model::digest::Digest;
 use crate::model::key::RecordKey;
 use crate::model::read::ReadWant;
 use crate::model::storage::{CachedRecords, Kept};
-use crate::protocol::comparison::{Compare, CompareReply};
+use crate::protocol::comparison::{COMPARED_BYTES_MAX, COMPARED_READS_MAX, Compare, CompareReply};
 use crate::protocol::message::{Message, ReadAnswer, Records};
 use crate::site::Site;
 
-/// A comparison is closed once its reads have passed so many bytes. Hashing them takes about a millisecond.
-pub(crate) const COMPARED_BYTES_MAX: usize = 2 * PAGE_BYTES_MAX;
 /// What a name counts for beside its record.
 const NAME_BYTES: usize = 512;
 
@@ -89,7 +87,7 @@ impl LocalReplica {
             digest: Some(Digest::default()),
             ..Reading::default()
         };
-        for (at, read) in compare.reads.iter().enumerate().take(u64::BITS as usize) {
+        for (at, read) in compare.reads.iter().enumerate().take(COMPARED_READS_MAX) {
             if reading.bytes > COMPARED_BYTES_MAX {
                 break;
             }

@@ -6,6 +6,7 @@ use smallvec::SmallVec;
 use crate::available::replica::held::{CommitId, JobId};
 use crate::available::replica::service::{Awaited, LocalReplica, ReplicaJob};
 use crate::available::replica::writes::{Purpose, WriteJob, answer_write};
+use crate::base::id::Token;
 use crate::base::mutants::{Mutant, active};
 use crate::model::bucket::Durability;
 use crate::model::storage::{StoreOp, StoreReply, Write};
@@ -19,6 +20,7 @@ use crate::site::{Site, is_of_a_write};
 pub(super) struct Commit {
     id: CommitId,
     jobs: Vec<WriteJob>,
+    is_of_clients: bool,
 }
 
 /// The kind of commit that a client's write shares with others. `None` for any other write, which commits by itself.
@@ -37,6 +39,11 @@ pub(super) fn shared_kind(job: &WriteJob, site: &Site) -> Option<CommitKind> {
 }
 
 impl LocalReplica {
+    /// True if the store answers a commit of clients' writes under this token.
+    pub(crate) fn is_commit_of_clients(&self, token: Token) -> bool {
+        matches!(self.awaited.get(&token), Some(Awaited::Commit(commit)) if commit.is_of_clients)
+    }
+
     /// The commit that writes made now will be in, given their [`shared_kind`].
     pub(super) fn next_commit(&self, shared: Option<CommitKind>, site: &Site) -> CommitId {
         // Every other commit closes the open one, so that is the last.
@@ -60,7 +67,7 @@ impl LocalReplica {
         let is_first = !site.has_open_commit(kind);
         let token = site.share_commit(kind, writes.into_iter(), bytes);
         if is_first {
-            let commit = self.new_commit(job, site);
+            let commit = self.new_commit(job, true, site);
             self.awaited.insert(token, commit);
             return;
         }
@@ -86,19 +93,23 @@ impl LocalReplica {
             durability,
             is_cold,
         });
-        let commit = self.new_commit(job, site);
+        let commit = self.new_commit(job, false, site);
         self.awaited.insert(token, commit);
     }
 
-    fn new_commit(&mut self, first: WriteJob, site: &mut Site) -> Awaited {
+    fn new_commit(&mut self, first: WriteJob, is_of_clients: bool, site: &mut Site) -> Awaited {
         self.last_commit += 1;
         let id = self.last_commit;
         self.unanswered.insert(id);
         site.stats.commits += 1;
-        Awaited::Commit(Commit { id, jobs: vec![first] })
+        Awaited::Commit(Commit {
+            id,
+            jobs: vec![first],
+            is_of_clients,
+        })
     }
 
-    pub(super) fn on_committed(&mut self, Commit { id, jobs }: Commit, reply: &StoreReply, site: &mut Site) {
+    pub(super) fn on_committed(&mut self, Commit { id, jobs, .. }: Commit, reply: &StoreReply, site: &mut Site) {
         if matches!(reply, StoreReply::Failed(_)) {
             site.on_commit_failed();
         }

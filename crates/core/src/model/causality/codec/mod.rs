@@ -13,10 +13,12 @@ use twox_hash::XxHash3_128;
 use crate::base::cursor::{Cursor, Malformed, crc32c};
 #[cfg(doc)]
 use crate::model::causality::SiblingsRecord;
+use crate::model::causality::codec::long_form::LongForm;
 use crate::model::causality::codec::requests::Form;
 use crate::model::causality::{LwwRecord, Payload, Record};
 use crate::model::key::RecordKey;
 
+mod long_form;
 mod requests;
 pub(crate) mod v1;
 mod v2;
@@ -216,10 +218,23 @@ fn healed(record: Record) -> Record {
 /// Frozen for ever: two nodes that hashed differently would repair one another without end.
 #[must_use]
 pub fn record_hash(key: &RecordKey, record: &Record) -> u128 {
+    if let Some(long) = LongForm::of(record) {
+        let mut name = Vec::with_capacity(8 + key.as_bytes().len());
+        append_hashed_name(key, &mut name);
+        return long.hash_after(&name, 0);
+    }
     let mut bytes = Vec::with_capacity(8 + key.as_bytes().len() + v1::bytes_expected(record));
     append_hashed_name(key, &mut bytes);
     append(record, &mut bytes);
     XxHash3_128::oneshot(&bytes)
+}
+
+/// XXH3-128 of the stored form of `record`.
+pub(crate) fn seeded_hash(seed: u64, record: &Record) -> u128 {
+    match LongForm::of(record) {
+        Some(long) => long.hash_after(&[], seed),
+        None => XxHash3_128::oneshot_with_seed(seed, &encode(record)),
+    }
 }
 
 /// The [`record_hash`] of what [`read`] makes of a stored form. `buffer` is overwritten, and saves an allocation.

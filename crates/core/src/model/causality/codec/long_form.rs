@@ -1,0 +1,86 @@
+//! The stored form of a record with one long value, in pieces, so that hashing it does not copy the value.
+
+use crc_fast::{CrcAlgorithm, Digest};
+use twox_hash::xxhash3_128::Hasher;
+
+use crate::model::causality::codec::requests::{self, Form};
+use crate::model::causality::codec::{VERSION, v1};
+use crate::model::causality::{Payload, Record};
+
+/// A shorter value is copied, which costs less than hashing in pieces.
+const VALUE_BYTES_MIN: usize = 4 << 10;
+
+pub(super) struct LongForm<'a> {
+    /// All that precedes the value.
+    head: Vec<u8>,
+    value: &'a [u8],
+}
+
+impl<'a> LongForm<'a> {
+    /// `None` unless the record has a long value, and is a last-writer-wins record of version 1.
+    #[inline]
+    pub(super) fn of(record: &'a Record) -> Option<Self> {
+        let lww = record.as_lww()?;
+        let Payload::Value(value) = &lww.payload else {
+            return None;
+        };
+        if value.data.len() < VALUE_BYTES_MIN || lww.needs_merging() || requests::form_of(&lww.marks) == Form::Whole {
+            return None;
+        }
+        let mut emptied = lww.clone();
+        if let Payload::Value(value) = &mut emptied.payload {
+            value.data.clear();
+        }
+        let mut head = vec![VERSION];
+        v1::push(&Record::Lww(emptied), &mut head);
+        let value = &value.data[..];
+        Some(Self { head, value })
+    }
+
+    /// XXH3-128 of `prefix` and the stored form.
+    pub(super) fn hash_after(&self, prefix: &[u8], seed: u64) -> u128 {
+        let mut checksum = Digest::new(CrcAlgorithm::Crc32Iscsi);
+        checksum.update(&self.head);
+        checksum.update(self.value);
+        let checksum = (checksum.finalize() as u32).to_le_bytes();
+        let mut hasher = Hasher::with_seed(seed);
+        for piece in [prefix, &self.head, self.value, &checksum] {
+            hasher.write(piece);
+        }
+        hasher.finish_128()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use twox_hash::XxHash3_128;
+
+    use super::*;
+    use crate::base::time::{Hlc, Wall};
+    use crate::model::causality::codec::encode;
+    use crate::model::causality::{LwwRecord, Value};
+
+    #[test]
+    fn the_pieces_hash_like_the_whole_stored_form() {
+        for (bytes, content_type) in [(VALUE_BYTES_MIN, ""), (100_001, "text/plain")] {
+            let mut lww = LwwRecord {
+                payload: Payload::Value(Value {
+                    data: (0..bytes).map(|at| at as u8).collect(),
+                    content_type: content_type.into(),
+                }),
+                cleared_at: Hlc(7),
+                ..LwwRecord::default()
+            };
+            lww.expiry.at = Some(Wall(9));
+            let record = Record::Lww(lww);
+            let long = LongForm::of(&record).expect("it is long");
+            let whole = [b"name", &encode(&record)[..]].concat();
+            for seed in [0, 5] {
+                assert_eq!(
+                    long.hash_after(b"name", seed),
+                    XxHash3_128::oneshot_with_seed(seed, &whole)
+                );
+            }
+        }
+    }
+}
