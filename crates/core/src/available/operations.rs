@@ -108,7 +108,8 @@ impl Operations {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::available::coordinator::comparison::{Comparison, Confirmers};
+    use crate::available::coordinator::comparison::Comparison;
+    use crate::available::coordinator::replica_choice::Confirmers;
     use crate::model::quorum::{QuorumSize, Replicas};
 
     /// The items of large batches can outnumber the slots that an id can name; none may get another's answers.
@@ -120,10 +121,7 @@ mod tests {
         let ids: Vec<OpId> = (0..(1 << 20) + 2)
             .map(|_| {
                 let id = operations.reserve(usize::MAX).expect("an id is free");
-                operations.insert(
-                    id,
-                    Operation::Compare(Box::new(Comparison::new(id, &confirmers, &site))),
-                );
+                operations.insert(id, Operation::Compare(Box::new(Comparison::new(id, &confirmers))));
                 id
             })
             .collect();

@@ -83,7 +83,7 @@ torc_txn::planted_bugs! {
     DamagedIsAbsent: Run("available"),
     /// A record that could not be read this time is taken for an absent one.
     UnreadableIsAbsent: Run("available"),
-    /// The fast path answers with whatever the store shows, although a write of the record is in flight.
+    /// A read from the cache shows whatever the store has, although a write of the record is in flight.
     AtOnceUndurable: Run("available"),
     /// A write that joins an open commit is acknowledged before that is durable.
     BatchAcknowledgedEarly: Run("available"),
@@ -93,7 +93,7 @@ torc_txn::planted_bugs! {
     ComparedWithOnePeer: Scenario("batches::one_of_two_peers_differs"),
     /// A comparison waits for ever for a peer that stays silent.
     ComparisonOutwaited: Scenario("batches::a_replica_hears_no_reads"),
-    /// A replica confirms every read of a comparison, whatever it holds.
+    /// A comparison confirms a read whatever digests the peers send.
     CopiesUncompared: Scenario("batches::the_reader_has_missed_a_put"),
     /// The digest of a compared read leaves out the partition's clear.
     DigestWithoutClears: Scenario("batches::the_reader_has_missed_a_clear"),
@@ -181,6 +181,8 @@ torc_txn::planted_bugs! {
     ReadOfOldRing: Run("ring-only"),
     /// A node goes on serving what changes between hearing of the change and acting on it.
     ServesWhileChanging: Run("queued-writes"),
+    /// The only replica of a key answers alone while it is being replaced.
+    AloneWhileMoving: Run("ring-only"),
     /// While a replica changes, a write asks only those replicas that reads ask.
     OldSideAlone: Run("ring-only"),
     /// While a replica changes, w of the replicas before and after it together are taken for a quorum.

@@ -37,4 +37,18 @@ impl Question {
             is_of_existence: false,
         }
     }
+
+    /// Lets a page of fields have at least so many bytes.
+    #[inline]
+    pub(crate) fn allow_bytes(&mut self, bytes: usize) {
+        if let ReadWant::Range { bytes_max, .. } = &mut self.want {
+            *bytes_max = (*bytes_max).max(bytes as u32);
+        }
+    }
+
+    /// Extends a question of existence to a page of so many bytes.
+    pub(crate) fn include_first_fields(&mut self, bytes: usize) {
+        self.want = records_wanted(&self.key, &Want::Head);
+        self.allow_bytes(bytes);
+    }
 }

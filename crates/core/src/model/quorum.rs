@@ -269,7 +269,8 @@ impl Tally {
         }
         let mut tally = Self::new(replicas, need(replicas));
         let others = replicas.others();
-        if !others.is_empty() && !active(Mutant::OldSideAlone) {
+        let is_ignored = active(Mutant::OldSideAlone) || (replicas.len() == 1 && active(Mutant::AloneWhileMoving));
+        if !others.is_empty() && !is_ignored {
             tally.other_side = Some(Box::new(Self::new(others, need(others))));
         }
         tally

@@ -468,15 +468,6 @@ pub trait CachedRecords {
         None
     }
 
-    /// Like [`Self::kept`], if the record is absent or kept in its stored form, as only short ones are.
-    fn lend_stored(&mut self, key: &RecordKey, class: StorageClass) -> Option<Option<&[u8]>> {
-        match self.kept(key, class)? {
-            None => Some(None),
-            Some(Kept::Encoded(stored)) => Some(Some(stored)),
-            Some(Kept::Decoded(_)) => None,
-        }
-    }
-
     /// Like [`Self::page_at_hand`], but it neither copies nor loads a record. It lends each to `visit`, and returns
     /// where the next page begins. It may give up after some records.
     fn lend_page(

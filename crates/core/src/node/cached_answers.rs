@@ -1,6 +1,7 @@
 //! Reads whose quorum is the local replica, as with r = 1 or a single node. They pass the
 //! [first stages of any read](super::comparisons) and are over, so the driver may ask for them without a step.
 
+use crate::available::coordinator::view::outcome_of;
 use crate::available::coordinator::visible_values::{Shown, shown};
 use crate::base::id::BucketId;
 use crate::base::limits::PARTITION_KEY_BYTES_MAX;
@@ -23,7 +24,7 @@ impl Node {
         let (mut question, r) = self.question_of(command)?;
         let route = self.route(&question.key, r).filter(|route| !route.needs_peers)?;
         let local = self.read_locally(&mut question, route, storage)?;
-        let outcome = self.outcome_of(command, &local, route)?;
+        let outcome = outcome_of(command, &local.agreed, self.site.expiry_wall())?;
         self.site.stats.requests += 1;
         Some(outcome)
     }

@@ -1,32 +1,32 @@
 //! The first stages of a quorum read: route it, answer it from the local replica, and add it to the burst's
 //! [comparison](crate::available::coordinator::comparison) with its peers. A read that needs no peer is over at once.
 
-use crate::available::coordinator::comparison::{Comparison, Confirmers, Reader};
-use crate::available::coordinator::visible_values::found;
+use crate::available::coordinator::comparison::{ComparedRead, Comparison, Reader};
+use crate::available::coordinator::replica_choice::Confirmers;
 use crate::available::coordinator::{Operation, validate};
-use crate::available::replica::cached_reads::Reading;
+use crate::available::replica::cached_reads::{NAME_BYTES, Reading};
 use crate::base::id::{BucketId, Epoch, OpId};
 use crate::base::limits::{PAGE_BYTES_MAX, PARTITION_KEY_BYTES_MAX, SORT_KEY_BYTES_MAX};
-use crate::base::time::Hlc;
+use crate::base::time::Time;
 use crate::model::bucket::{Bucket, Mode};
 use crate::model::causality::Payload;
 use crate::model::command::{Command, Options};
 use crate::model::key::RecordKey;
-use crate::model::keyspace::{self, Gathered, Position, Want};
-use crate::model::outcome::{Answered, Outcome};
+use crate::model::keyspace::{Position, Want};
+use crate::model::outcome::Answered;
 use crate::model::question::Question;
 use crate::model::quorum::QuorumSize;
 use crate::model::read::ReadWant;
 use crate::model::storage::CachedRecords;
 use crate::node::Node;
 use crate::node::turn::WaitingCommand;
-use crate::protocol::comparison::ComparedRead;
+use crate::protocol::bundle::names_bytes;
 use crate::protocol::message::ReadAnswer;
-use crate::site::event::{Compared, Event};
+use crate::site::event::{Agreed, Compared, Event};
 use crate::site::memory_budget::Reservation;
 
 /// The choices of so many sets of replicas are kept. A large cluster has more sets than a burst has reads.
-const CHOICES_MAX: usize = 16;
+const CHOICES_MAX: usize = 32;
 /// A longer answer makes no wide read, since each peer would send it.
 const WIDE_BYTES_MAX: usize = 4 << 10;
 
@@ -50,23 +50,24 @@ pub(super) struct Route {
     choice: usize,
     epoch: Epoch,
     pub needs_peers: bool,
+    is_replica: bool,
     /// The read is to ask all near replicas for their records, if those are short.
     pub is_wide: bool,
     pub answered: Answered,
 }
 
-/// The local replica's answer to a read.
+/// What this node knows of a read before it asks its peers.
 pub(super) struct LocalAnswer {
-    answer: ReadAnswer,
-    is_range: bool,
-    /// The digest, and how many bytes it covers.
-    reading: Reading,
+    pub agreed: Agreed,
+    digest: Option<u128>,
+    /// The work for a peer.
+    bytes: usize,
     share: Option<Reservation>,
 }
 
 impl Node {
     /// What a get or a view asks, and of which quorum. `None` for any other command, and for one that is strict or
-    /// invalid, that only counts fields, or of whose key this node is no replica.
+    /// invalid, or that only counts fields.
     #[inline]
     pub(super) fn question_of(&self, command: &Command) -> Option<(Question, QuorumSize)> {
         let (target, options, want) = match command {
@@ -75,9 +76,6 @@ impl Node {
             _ => return None,
         };
         let (bucket, key, r) = self.checked_read(target.bucket, &target.key, &target.sort, options)?;
-        if !self.site.routing.is_own(&key) {
-            return None;
-        }
         let question = match want {
             None => Question::of_record(key),
             Some(Want::AllFields(Position { counts: Some(_), .. })) => return None,
@@ -113,9 +111,6 @@ impl Node {
     pub(super) fn route(&mut self, key: &RecordKey, r: QuorumSize) -> Option<Route> {
         let place = self.site.routing.place_of(key);
         let replicas = self.site.routing.serving(place)?;
-        if replicas.iter().all(|replica| replica.node != self.site.id) {
-            return None;
-        }
         let epoch = replicas.epoch;
         let choices = &mut self.comparisons.choices;
         let fits = |known: &Confirmers| {
@@ -130,13 +125,18 @@ impl Node {
                 choices.len() - 1
             }
         };
-        let peers = choices[choice].peers_for(place, &self.site)?;
+        let confirmers = &choices[choice];
+        // Only a round asks the fallbacks of a replica that is down.
+        if !confirmers.is_possible || (confirmers.lacks_replica && !self.site.routing.fallbacks(place).is_empty()) {
+            return None;
+        }
         Some(Route {
             choice,
             epoch,
-            needs_peers: !peers.is_empty(),
-            is_wide: choices[choice].has_near_spares && self.site.wide_reads.is_due(self.site.now.time),
-            answered: choices[choice].answered(),
+            needs_peers: !confirmers.peers.is_empty(),
+            is_replica: confirmers.supplier.is_none(),
+            is_wide: confirmers.has_near_spares && self.site.wide_reads.is_due(self.site.now.time),
+            answered: confirmers.answered,
         })
     }
 
@@ -147,32 +147,35 @@ impl Node {
         (mut question, r): (Question, QuorumSize),
         cache: &mut dyn CachedRecords,
     ) {
-        if let Some(route) = self.route(&question.key, r)
-            && let Some(local) = self.read_locally(&mut question, route, cache)
-            && let Some(outcome) = self.outcome_of(&waiting.command, &local, route)
-        {
-            let reader = Reader::Command(waiting.origin, waiting.command, waiting.deadline, outcome);
-            return self.confirm(reader, question.want, (local.reading, local.share), route);
+        let Some(route) = self.route(&question.key, r) else {
+            return self.begin_waiting(waiting);
+        };
+        let local = if route.is_replica {
+            self.read_locally(&mut question, route, cache)
+        } else {
+            self.leave_to_supplier(&mut question, route)
+        };
+        match local {
+            Some(local) => {
+                let reader = Reader::Command(waiting.origin, waiting.command);
+                self.confirm((reader, waiting.deadline), question.want, local, route);
+            }
+            None => self.begin_waiting(waiting),
         }
-        self.begin_waiting(waiting);
     }
 
     /// Compares a read for an operation, which gets `Event::Compared`.
-    pub(super) fn compare(&mut self, op: OpId, r: QuorumSize, mut question: Question, cache: &mut dyn CachedRecords) {
-        if let Some(route) = self.route(&question.key, r)
+    pub(super) fn compare(
+        &mut self,
+        op: OpId,
+        (mut question, r): (Question, QuorumSize),
+        deadline: Time,
+        cache: &mut dyn CachedRecords,
+    ) {
+        if let Some(route) = self.route(&question.key, r).filter(|route| route.is_replica)
             && let Some(local) = self.read_locally(&mut question, route, cache)
         {
-            let agreed = Compared::Agreed {
-                answer: local.answer,
-                is_range: local.is_range,
-                answered: route.answered,
-            };
-            return self.confirm(
-                Reader::Operation(op, agreed),
-                question.want,
-                (local.reading, local.share),
-                route,
-            );
+            return self.confirm((Reader::Operation(op), deadline), question.want, local, route);
         }
         self.site.notify(op, Event::Compared(Compared::Unknown));
     }
@@ -188,98 +191,74 @@ impl Node {
         let site = &self.site;
         let short_bytes = site.memory_budget.short_bytes_max;
         let mut reading = Reading::of_records(route.needs_peers);
-        let answer = loop {
-            if let ReadWant::Range { bytes_max, .. } = &mut question.want {
-                *bytes_max = (*bytes_max).max(short_bytes as u32);
-            }
-            let answer = self
-                .local_replica
-                .cached_answer(&question.want, &mut reading, site, cache)?;
-            if !std::mem::take(&mut question.is_of_existence) || holds_string(&answer) {
-                break answer;
-            }
-            question.want = keyspace::records_wanted(&question.key, &Want::Head);
+        reading.may_load = !route.needs_peers && !route.is_wide;
+        question.allow_bytes(short_bytes);
+        let mut answer = (self.local_replica).cached_answer(&question.want, &mut reading, site, cache)?;
+        if question.is_of_existence && !holds_string(&answer) {
+            question.include_first_fields(short_bytes);
             reading.restart();
-        };
-        let bytes: usize = answer.records.iter().map(|(_, record)| record.weight()).sum();
-        let share = match bytes {
-            _ if bytes <= WIDE_BYTES_MAX && route.is_wide => return None,
-            _ if bytes <= short_bytes => None,
-            _ if bytes <= PAGE_BYTES_MAX => Some(site.memory_budget.take(bytes)?),
+            answer = (self.local_replica).cached_answer(&question.want, &mut reading, site, cache)?;
+        }
+        let share = match answer.weight() {
+            bytes if bytes <= WIDE_BYTES_MAX && route.is_wide => return None,
+            bytes if bytes <= short_bytes => None,
+            bytes if bytes <= PAGE_BYTES_MAX => Some(site.memory_budget.take(bytes)?),
             _ => return None,
         };
         Some(LocalAnswer {
-            answer,
-            is_range: matches!(question.want, ReadWant::Range { .. }),
-            reading,
+            agreed: agreed(answer, question, route),
+            digest: reading.digest.map(|digest| digest.0),
+            bytes: reading.bytes,
             share,
         })
     }
 
-    /// What a get or a view answers if the quorum agrees; `None` if it needs further fields.
-    #[inline]
-    pub(super) fn outcome_of(&self, command: &Command, local: &LocalAnswer, route: Route) -> Option<Outcome> {
-        let answer = &local.answer;
-        let wall = self.site.expiry_wall();
-        let cleared_at = answer.cleared.first().map_or(Hlc::ZERO, |clear| clear.2);
-        let Command::View(view) = command else {
-            let record = answer.records.first().map(|(_, record)| &**record);
-            return Some(Outcome::Found(Box::new(found(
-                record,
-                cleared_at,
-                wall,
-                route.answered,
-            ))));
-        };
-        let mut gathered = Gathered {
-            partition_cleared_at: cleared_at,
-            whole: local.is_range && answer.complete_up_to.is_none(),
-            next: answer.complete_up_to.clone(),
-            ..Gathered::begin(&view.want)
-        };
-        for (key, record) in &answer.records {
-            gathered.absorb(key, record);
-        }
-        if !keyspace::decides(&gathered, &view.want, wall) {
+    /// Prepares a read of which this node is no replica; `None` if it is better left to a round.
+    fn leave_to_supplier(&mut self, question: &mut Question, route: Route) -> Option<LocalAnswer> {
+        let short_bytes = self.site.memory_budget.short_bytes_max;
+        if route.is_wide || question.want.bytes_max() > short_bytes || !self.site.cache_misses.is_worth_comparing() {
             return None;
         }
-        Some(Outcome::View(
-            Box::new(keyspace::view(&gathered, &view.want, wall)),
-            route.answered,
-        ))
+        question.allow_bytes(short_bytes);
+        if question.is_of_existence {
+            question.include_first_fields(short_bytes);
+        }
+        Some(LocalAnswer {
+            agreed: agreed(ReadAnswer::default(), question, route),
+            digest: None,
+            bytes: NAME_BYTES + names_bytes(&question.want),
+            share: None,
+        })
     }
 
     /// Adds a read to the open comparison with its peers, if it needs any.
     #[inline]
-    fn confirm(
-        &mut self,
-        reader: Reader,
-        want: ReadWant,
-        (reading, share): (Reading, Option<Reservation>),
-        route: Route,
-    ) {
+    fn confirm(&mut self, (reader, deadline): (Reader, Time), want: ReadWant, local: LocalAnswer, route: Route) {
         let site = &mut self.site;
         let Comparisons { choices, open } = &mut self.comparisons;
         let confirmers = &choices[route.choice];
         site.stats.reads_held_back += u64::from(confirmers.avoids_slow_peer);
-        let Some(digest) = reading.digest else {
-            return reader.confirm(site);
+        let read = ComparedRead {
+            reader,
+            deadline,
+            agreed: local.agreed,
+            digest: local.digest,
+            _share: local.share,
         };
-        let at = match open.iter().position(|comparison| confirmers.are(&comparison.peers)) {
+        if !route.needs_peers {
+            return read.confirm(site);
+        }
+        let fits = |open: &Comparison| open.supplier == confirmers.supplier && open.peers == confirmers.peers;
+        let at = match open.iter().position(fits) {
             Some(at) => at,
             None if let Some(id) = self.operations.reserve(usize::MAX) => {
-                open.push(Comparison::new(id, confirmers, site));
+                open.push(Comparison::new(id, confirmers));
                 open.len() - 1
             }
-            None => return reader.give_up(false, site),
+            None => return read.give_up(false, site),
         };
         site.stats.remote_reads += 1;
-        let read = ComparedRead {
-            epoch: route.epoch,
-            want,
-            digest: digest.0,
-        };
-        if open[at].add(read, reader, reading.bytes, share) {
+        if open[at].add(read, (route.epoch, want), local.bytes) {
             let full = open.swap_remove(at);
             self.send_comparison(full);
         }
@@ -295,10 +274,18 @@ impl Node {
     }
 
     fn send_comparison(&mut self, mut comparison: Comparison) {
-        comparison.send(&mut self.site);
+        let due = comparison.send(&mut self.site);
         let id = comparison.id;
-        let due = comparison.due;
         self.keep_operation(id, Some(Operation::Compare(Box::new(comparison))), due);
+    }
+}
+
+#[inline]
+fn agreed(answer: ReadAnswer, question: &Question, route: Route) -> Agreed {
+    Agreed {
+        answer,
+        is_range: matches!(question.want, ReadWant::Range { .. }),
+        answered: route.answered,
     }
 }
 

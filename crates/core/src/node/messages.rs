@@ -101,7 +101,7 @@ impl Node {
             Message::Read(read) => self.on_read(asker_of(from, &read), &read.want, cache),
             Message::ReadReply(reply) => self.on_read_reply(from, reply),
             Message::Compare(compare) => {
-                prefetch_for_reads(compare.reads.iter().map(|read| &read.want), cache);
+                prefetch_for_reads(compare.reads.iter().map(|(_, want)| want), cache);
                 self.local_replica.compare(from, &compare, &mut self.site, cache);
             }
             Message::CompareReply(reply) => self.on_compare_reply(from, reply),

@@ -466,7 +466,7 @@ impl Node {
             };
             match local {
                 Local::Read(attempt, want) => self.on_read(Asker::new(self.site.id, attempt), &want, cache),
-                Local::Compare(op, r, question) => self.compare(op, r, question, cache),
+                Local::Compare(op, r, question, deadline) => self.compare(op, (question, r), deadline, cache),
                 Local::Merge(write, records, space) => {
                     let asker = write.map(|attempt| Asker::new(self.site.id, attempt));
                     self.local_replica.merge(asker, records, space, &mut self.site, cache);

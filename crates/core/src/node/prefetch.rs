@@ -50,7 +50,7 @@ impl Node {
         for local in &self.site.local {
             match local {
                 Local::Read(_, want) => needed.add_read(want),
-                Local::Compare(_, _, question) => needed.add_read(&question.want),
+                Local::Compare(_, _, question, _) => needed.add_read(&question.want),
                 Local::Change(_, changes, ..) => needed.add(changes.iter().map(|(key, _)| key)),
                 _ => {}
             }

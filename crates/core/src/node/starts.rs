@@ -3,7 +3,6 @@
 use crate::available::coordinator::fold::Folding;
 use crate::available::coordinator::forward::Forwarding;
 use crate::available::coordinator::lifecycle::Meta;
-use crate::available::coordinator::replica_choice::Breadth;
 use crate::available::coordinator::validate::CheckedTarget;
 use crate::available::coordinator::view::View;
 use crate::available::coordinator::{Operation, put_checks, validate};
@@ -56,8 +55,7 @@ impl Node {
         let Some(meta) = self.reserve_operation(origin, deadline) else {
             return;
         };
-        let breadth = if is_disputed { Breadth::Near } else { Breadth::Quorum };
-        let view = View::start(meta, command, breadth, &mut self.site);
+        let view = View::start(meta, command, is_disputed, &mut self.site);
         self.keep_operation(meta.id, view.map(Operation::View), deadline);
     }
 

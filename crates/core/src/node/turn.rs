@@ -4,7 +4,7 @@
 use crate::base::time::Time;
 use crate::model::bucket::Mode;
 use crate::model::command::{Command, Get, Put, Target, UpdateKey, ViewKey};
-use crate::model::keyspace::{Update, Want};
+use crate::model::keyspace::Want;
 use crate::model::storage::CachedRecords;
 use crate::node::Node;
 use crate::node::prefetch::prefetch_for_reads;
@@ -80,7 +80,11 @@ impl Node {
             left -= count;
             let commands = self.turn.iter().take(count);
             let questions = Vec::from_iter(commands.map(|waiting| self.question_of(&waiting.command)));
-            prefetch_for_reads(questions.iter().flatten().map(|(question, _)| &question.want), cache);
+            let own = questions
+                .iter()
+                .flatten()
+                .filter(|(question, _)| self.site.routing.is_own(&question.key));
+            prefetch_for_reads(own.map(|(question, _)| &question.want), cache);
             for question in questions {
                 let waiting = self.turn.pop_front().expect("they were counted");
                 match question {
@@ -102,13 +106,7 @@ impl Node {
 /// How many records a command names, not counting the head beside fields.
 fn records_of(command: &Command) -> usize {
     let fields = match command {
-        Command::Update(UpdateKey { update, .. }) => match update {
-            Update::HashSet(fields) | Update::HashSetEach(fields) => fields.len(),
-            Update::HashDel(names) | Update::SetAdd(names) | Update::SetAddEach(names) | Update::SetRemove(names) => {
-                names.len()
-            }
-            _ => 0,
-        },
+        Command::Update(UpdateKey { update, .. }) => update.fields_named(),
         Command::View(ViewKey {
             want: Want::Fields(names),
             ..

@@ -44,7 +44,12 @@ impl Message {
                 Outcome::Updated(UpdateReply::Value(Some(value)), _) => value.len(),
                 _ => 0,
             },
-            Self::CompareReply(_) | Self::WriteReply(_) | Self::Refused(_) => 0,
+            Self::Compare(compare) => compare.reads.iter().map(|(_, want)| names_bytes(want)).sum(),
+            Self::CompareReply(reply) => {
+                let answers = reply.answers.iter().map(|answer| records_bytes(&answer.records));
+                size_of_val(&reply.digests[..]) + answers.sum::<usize>()
+            }
+            Self::WriteReply(_) | Self::Refused(_) => 0,
             _ => return None,
         };
         (bytes <= ITEM_BYTES_MAX).then_some(bytes)
@@ -79,9 +84,15 @@ impl Envelope {
 fn read_bytes(read: &Read) -> Option<usize> {
     match &read.want {
         want if want.bytes_max() > SHORT_ANSWER_BYTES_MAX => None,
-        ReadWant::Records { keys, .. } => Some(keys.iter().map(|key| key.as_bytes().len()).sum()),
         ReadWant::Range { summary: Some(_), .. } => None,
-        ReadWant::Range { range, .. } => Some(2 * range.start.len()),
+        want => Some(names_bytes(want)),
+    }
+}
+
+pub(crate) fn names_bytes(want: &ReadWant) -> usize {
+    match want {
+        ReadWant::Records { keys, .. } => keys.iter().map(|key| key.as_bytes().len()).sum(),
+        ReadWant::Range { range, .. } => 2 * range.start.len(),
     }
 }
 

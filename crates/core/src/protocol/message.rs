@@ -47,7 +47,7 @@ pub enum Message {
     /// Asks a replica for records.
     Read(Read),
     ReadReply(ReadReply),
-    /// Asks a replica whether it would answer some reads as the sender does.
+    /// Asks a replica for the digests of its answers to some reads.
     Compare(Compare),
     CompareReply(CompareReply),
     /// Two or more short messages of clients' commands, all of one urgency.
@@ -335,6 +335,12 @@ impl ReadAnswer {
             withheld_bytes,
             ..Self::default()
         })
+    }
+
+    /// About how many bytes its records have.
+    #[must_use]
+    pub(crate) fn weight(&self) -> usize {
+        self.records.iter().map(|(_, record)| record.weight()).sum()
     }
 
     /// True if the answer counts towards a quorum as it is, and has records and not their summary.

@@ -44,14 +44,18 @@ pub enum Event {
 /// What a comparison has found for one read.
 #[derive(Clone, PartialEq, Debug)]
 pub enum Compared {
-    /// A quorum has this answer. `is_range` is false if only named records were read.
-    Agreed {
-        answer: ReadAnswer,
-        is_range: bool,
-        answered: Answered,
-    },
+    Agreed(Agreed),
     /// A replica holds something else, or has not answered.
     Disputed,
-    /// A replica can't answer from memory, or this node is no replica.
+    /// A replica can't answer from memory.
     Unknown,
+}
+
+/// An answer that a quorum has.
+#[derive(Clone, PartialEq, Debug, Default)]
+pub struct Agreed {
+    pub answer: ReadAnswer,
+    /// False if only named records were read.
+    pub is_range: bool,
+    pub answered: Answered,
 }

@@ -54,8 +54,8 @@ pub enum RunsAt {
 pub enum Local {
     /// A local operation asks the local replica to read.
     Read(Attempt, ReadWant),
-    /// A local operation asks whether a quorum of this size agrees with the local replica.
-    Compare(OpId, QuorumSize, Question),
+    /// A local operation asks whether a quorum of this size agrees with the local replica, by its deadline.
+    Compare(OpId, QuorumSize, Question, Time),
     /// A local operation asks the local replica to merge records; nobody waits if there is no operation.
     Merge(Option<Attempt>, Vec<(RecordKey, Arc<Record>)>, Space),
     /// A local operation asks the local replica to make and commit changes, by its deadline.

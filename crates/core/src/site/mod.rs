@@ -10,6 +10,7 @@ pub mod background;
 pub(crate) mod backlog;
 mod bookmarks;
 mod bursts;
+mod cache_misses;
 pub(crate) mod change;
 pub mod circuit;
 mod clock_offset;
@@ -67,6 +68,7 @@ use crate::site::background::Background;
 use crate::site::backlog::Backlog;
 use crate::site::bookmarks::Bookmarks;
 use crate::site::bursts::OpenBundle;
+use crate::site::cache_misses::CacheMisses;
 use crate::site::circuit::Circuits;
 use crate::site::collected::Collected;
 use crate::site::damage::Damage;
@@ -179,6 +181,7 @@ pub struct Site {
     /// So many writes, or commands, don't wait for the end of the burst.
     pub(crate) commit_writes_max: usize,
     pub(crate) wide_reads: WideReads,
+    pub(crate) cache_misses: CacheMisses,
     pub(crate) read_batches: ReadBatches,
     /// No read joins a batch of release 0.4.0 before this time, because a recent one has brought few records.
     pub read_batches_paused_until: Time,
@@ -271,6 +274,7 @@ impl Site {
             open_commit: None,
             commit_writes_max: COMMIT_WRITES_MAX,
             wide_reads: WideReads::default(),
+            cache_misses: CacheMisses::default(),
             read_batches: ReadBatches::default(),
             read_batches_paused_until: Time(0),
             out: Outbox::new(),

@@ -69,19 +69,6 @@ impl AtHand for Store {
         }
     }
 
-    #[inline]
-    fn lend_stored(&mut self, key: &RecordKey, class: StorageClass) -> Option<Option<&[u8]>> {
-        if class == StorageClass::Memory || self.shared.is_out_of_service() {
-            return None;
-        }
-        let stored = match self.cache.kept(key)? {
-            Some(kept) => Some(stored_form(kept)?),
-            None => None,
-        };
-        self.cache_hits += 1;
-        Some(stored)
-    }
-
     fn lend_page(
         &mut self,
         range: &Range,
@@ -89,7 +76,14 @@ impl AtHand for Store {
         size: PageSize,
         visit: &mut dyn FnMut(&RecordKey, Kept<'_>),
     ) -> Option<Option<Bytes>> {
-        if class == StorageClass::Memory || self.shared.is_out_of_service() {
+        if class == StorageClass::Memory {
+            let page = self.page_at_hand(range, class, size)?;
+            for (key, record) in &page.records {
+                visit(key, Kept::Decoded(record));
+            }
+            return Some(page.next);
+        }
+        if self.shared.is_out_of_service() {
             return None;
         }
         let (head, end) = head_and_end(range)?;
@@ -148,12 +142,5 @@ impl AtHand for Store {
         whole
             .saturating_sub(self.cache.bytes() + whole / CACHE_PARTS)
             .max(whole / 2)
-    }
-}
-
-fn stored_form(kept: Kept<'_>) -> Option<&[u8]> {
-    match kept {
-        Kept::Encoded(stored) => Some(stored),
-        Kept::Decoded(_) => None,
     }
 }

@@ -99,7 +99,9 @@ impl Store {
         let few = size.records_max.min(INLINE_SCAN_RECORDS);
         let scan = Scan::new(range.clone(), direction, few as usize, &self.shared);
         let page = scan.page(size.bytes_max, &self.shared.tombstones_passed).ok()?;
-        (page.next.is_none() || few == size.records_max).then_some(page)
+        // A page that has ended before `few` records has met its bytes, as a longer scan would.
+        let is_cut_short = page.next.is_some() && page.records.len() + page.damaged.len() >= few as usize;
+        (!is_cut_short || few == size.records_max).then_some(page)
     }
 
     fn cached_page(&self, head: &RecordKey, end: &[u8], size: PageSize) -> Option<ScanPage> {

@@ -1,208 +1,175 @@
-//! Quorum reads by comparison. The coordinator answers from its own replica, and sends the digests of a burst's answers
-//! to the fewest peers that complete the quorum. An answer stands once each of them has the same. Any other read goes
-//! on as a [round](super::read_round), which merges the replicas' records.
+//! Quorum reads by comparison. One replica supplies the answers to a burst's reads, this node if it is one, and the
+//! fewest others that complete the quorum send only their digests. An answer stands once all digests are equal. Any
+//! other read goes on as a [round](super::read_round), which merges the replicas' records.
 
 use smallvec::SmallVec;
 
 use crate::available::coordinator::lifecycle::OperationProgress;
-use crate::available::coordinator::replica_choice::{Breadth, take_spares};
-use crate::base::features;
-use crate::base::id::{NodeId, OpId, Place};
+use crate::available::coordinator::replica_choice::Confirmers;
+use crate::available::coordinator::view::outcome_of;
+use crate::base::id::{Epoch, NodeId, OpId};
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
 use crate::model::command::Command;
-use crate::model::outcome::{Answered, Outcome};
-use crate::model::quorum::{QuorumSize, Replicas, Tally, Verdict};
-use crate::protocol::comparison::{COMPARED_BYTES_MAX, COMPARED_READS_MAX, Compare, ComparedRead};
+use crate::model::read::ReadWant;
+use crate::protocol::comparison::{COMPARED_BYTES_MAX, COMPARED_READS_MAX, Compare, CompareReply};
 use crate::protocol::message::Message;
 use crate::site::Site;
-use crate::site::event::{Compared, Event};
+use crate::site::event::{Agreed, Compared, Event};
 use crate::site::local::{Local, Origin};
 use crate::site::memory_budget::Reservation;
 
 /// A comparison is its operation's only request.
 pub(crate) const ATTEMPT: u16 = 0;
 
-/// The peers that confirm the reads of a set of replicas at a quorum.
-#[derive(Debug)]
-pub(crate) struct Confirmers {
-    pub replicas: Replicas,
-    pub r: QuorumSize,
-    /// `None` if the reads need a round: this node is no replica, or the quorum can't be met.
-    peers: Option<SmallVec<[NodeId; 2]>>,
-    /// How long the peers may take.
-    wait_us: u64,
-    /// A wide read would ask further peers.
-    pub has_near_spares: bool,
-    lacks_replica: bool,
-    pub avoids_slow_peer: bool,
-}
-
-impl Confirmers {
-    pub(crate) fn choose(replicas: Replicas, r: QuorumSize, site: &mut Site) -> Self {
-        let own_dc = site.routing.own_dc();
-        let mut tally = Tally::new(&replicas, r.need_or_all(&replicas, own_dc));
-        let (mut asked, away): (SmallVec<[_; 3]>, SmallVec<[_; 3]>) = replicas
-            .iter()
-            .copied()
-            .partition(|replica| site.is_reachable(replica.node));
-        away.iter().for_each(|replica| tally.fail(replica.node));
-        let spares = take_spares(&mut asked, &tally, Breadth::Quorum, site);
-        let others = asked.iter().map(|replica| replica.node).filter(|node| *node != site.id);
-        let mut peers = SmallVec::from_iter(others);
-        peers.sort_unstable();
-        let is_possible = peers.len() < asked.len()
-            && r.need(&replicas, own_dc).is_ok()
-            && tally.verdict() != Verdict::Unreachable
-            && (peers.is_empty() || site.has_feature(features::RELEASE_0_5));
-        let is_near = |node: &NodeId| site.routing.dc_of(*node) == own_dc && !spares.slow.contains(node);
-        Self {
-            peers: is_possible.then_some(peers),
-            wait_us: spares.after_us,
-            has_near_spares: spares.nodes.iter().any(is_near),
-            lacks_replica: !away.is_empty(),
-            avoids_slow_peer: !spares.slow.is_empty(),
-            replicas,
-            r,
-        }
-    }
-
-    /// The peers for a read of this partition. `None` if it needs a round, as one does that asks fallbacks for hints.
-    #[inline]
-    pub(crate) fn peers_for(&self, place: Place, site: &Site) -> Option<&[NodeId]> {
-        if self.lacks_replica && !site.routing.fallbacks(place).is_empty() {
-            return None;
-        }
-        self.peers.as_deref()
-    }
-
-    #[must_use]
-    pub(crate) fn are(&self, peers: &[NodeId]) -> bool {
-        self.peers.as_deref() == Some(peers)
-    }
-
-    #[must_use]
-    pub(crate) fn answered(&self) -> Answered {
-        Answered {
-            answered: 1 + self.peers.as_ref().map_or(0, |peers| peers.len() as u8),
-            n: self.replicas.len() as u8,
-            sloppy: false,
-        }
-    }
-}
-
-/// Who waits for a read, and what it gets if the peers agree.
+/// Who waits for a read.
 #[derive(Debug)]
 pub(crate) enum Reader {
-    /// A get or a view, with its deadline.
-    Command(Origin, Command, Time, Outcome),
+    /// A get or a view.
+    Command(Origin, Command),
     /// An operation that reads before it writes.
-    Operation(OpId, Compared),
+    Operation(OpId),
+}
+
+/// One read of a comparison.
+#[derive(Debug)]
+pub(crate) struct ComparedRead {
+    pub reader: Reader,
+    pub deadline: Time,
+    /// Its answer is empty until the supplier has given it.
+    pub agreed: Agreed,
+    /// The first digest that a replica has given.
+    pub digest: Option<u128>,
+    /// The memory of a long answer.
+    pub _share: Option<Reservation>,
 }
 
 /// Reads that the same peers confirm.
 #[derive(Debug)]
 pub(crate) struct Comparison {
     pub id: OpId,
-    /// The peers that have not answered.
+    /// The peers that have not answered, and the one among them that supplies the answers.
     pub peers: SmallVec<[NodeId; 2]>,
-    /// When the reads stop waiting for them.
-    pub due: Time,
+    pub supplier: Option<NodeId>,
+    wait_us: u64,
     /// The request, until it is sent.
-    reads: Vec<ComparedRead>,
+    wants: Vec<(Epoch, ReadWant)>,
     bytes: usize,
-    readers: Vec<Reader>,
-    /// The memory of long answers.
-    shares: Vec<Reservation>,
-    /// One bit for each read: all peers so far have the same, and one has something else.
-    same: u64,
-    different: u64,
+    reads: Vec<ComparedRead>,
+    /// One bit for each read: a peer could not answer it from memory, and a peer has another digest or is silent.
+    unknown: u64,
+    disputed: u64,
 }
 
 impl Comparison {
-    pub(crate) fn new(id: OpId, confirmers: &Confirmers, site: &Site) -> Self {
+    pub(crate) fn new(id: OpId, confirmers: &Confirmers) -> Self {
         Self {
             id,
-            peers: confirmers.peers.clone().unwrap_or_default(),
-            due: Time(site.now.time.0 + confirmers.wait_us),
-            reads: Vec::new(),
+            peers: confirmers.peers.clone(),
+            supplier: confirmers.supplier,
+            wait_us: confirmers.wait_us,
+            wants: Vec::new(),
             bytes: 0,
-            readers: Vec::new(),
-            shares: Vec::new(),
-            same: u64::MAX,
-            different: 0,
+            reads: Vec::new(),
+            unknown: 0,
+            disputed: 0,
         }
     }
 
-    /// Adds a read that has passed so many bytes. Returns true if the comparison is full.
+    /// Adds a read whose work is that of so many bytes. Returns true if the comparison is full.
     #[inline]
-    pub(crate) fn add(&mut self, read: ComparedRead, reader: Reader, bytes: usize, share: Option<Reservation>) -> bool {
-        if let Reader::Command(_, _, deadline, _) = reader {
-            self.due = self.due.min(deadline);
-        }
+    pub(crate) fn add(&mut self, read: ComparedRead, want: (Epoch, ReadWant), bytes: usize) -> bool {
         self.reads.push(read);
-        self.readers.push(reader);
-        self.shares.extend(share);
+        self.wants.push(want);
         self.bytes += bytes;
         self.reads.len() == COMPARED_READS_MAX || self.bytes > COMPARED_BYTES_MAX
     }
 
-    pub(crate) fn send(&mut self, site: &mut Site) {
-        for &peer in &self.peers {
+    /// Asks the peers, and returns when to stop waiting for them.
+    pub(crate) fn send(&mut self, site: &mut Site) -> Time {
+        let requests = std::iter::repeat_n(std::mem::take(&mut self.wants), self.peers.len());
+        for (&peer, reads) in self.peers.iter().zip(requests) {
             site.circuits.on_asked(peer, self.id, ATTEMPT, site.now.time);
+            let compare = Compare {
+                op: self.id,
+                wants_answers: self.supplier == Some(peer),
+                reads,
+            };
+            site.send(&[peer], Message::Compare(compare));
         }
-        let reads = std::mem::take(&mut self.reads);
-        site.send(&self.peers, Message::Compare(Compare { op: self.id, reads }));
+        let hedge_at = Time(site.now.time.0.saturating_add(self.wait_us));
+        self.reads.iter().map(|read| read.deadline).fold(hedge_at, Time::min)
     }
 
     pub(crate) fn on(&mut self, event: Event, site: &mut Site) -> OperationProgress {
         match event {
             Event::CompareReply(from, reply) if self.peers.contains(&from) => {
-                self.peers.retain(|peer| *peer != from);
-                self.same &= reply.same;
-                self.different |= reply.different;
+                self.on_reply(from, reply);
                 if !self.peers.is_empty() && !active(Mutant::ComparedWithOnePeer) {
                     return OperationProgress::Continue;
                 }
             }
-            Event::Refused(from, ..) | Event::PeerDown(from) if self.peers.contains(&from) => self.dispute_all(),
-            Event::Deadline if !active(Mutant::ComparisonOutwaited) => self.dispute_all(),
+            Event::Refused(from, ..) | Event::PeerDown(from) if self.peers.contains(&from) => self.disputed = u64::MAX,
+            Event::Deadline if !active(Mutant::ComparisonOutwaited) => self.disputed = u64::MAX,
             _ => return OperationProgress::Continue,
         }
-        for (at, reader) in self.readers.drain(..).enumerate() {
-            if (self.same >> at) & 1 == 1 {
-                reader.confirm(site);
+        for (at, read) in self.reads.drain(..).enumerate() {
+            let is_unknown = (self.unknown >> at) & 1 == 1;
+            let is_disputed = (self.disputed >> at) & 1 == 1;
+            if self.supplier.is_some() {
+                site.cache_misses.record(is_unknown);
+            }
+            if is_unknown || is_disputed {
+                read.give_up(is_disputed, site);
             } else {
-                reader.give_up((self.different >> at) & 1 == 1, site);
+                read.confirm(site);
             }
         }
         OperationProgress::Done
     }
 
-    fn dispute_all(&mut self) {
-        self.same = 0;
-        self.different = u64::MAX;
+    fn on_reply(&mut self, from: NodeId, reply: CompareReply) {
+        self.peers.retain(|peer| *peer != from);
+        let is_supplier = self.supplier == Some(from);
+        let count = reply.known.count_ones() as usize;
+        // Only a peer with a bug sends too little.
+        if reply.digests.len() < count || (is_supplier && reply.answers.len() < count) {
+            self.disputed = u64::MAX;
+        }
+        self.unknown |= !reply.known;
+        let mut answers = reply.answers.into_iter();
+        let known = (self.reads.iter_mut().enumerate()).filter(|(at, _)| (reply.known >> at) & 1 == 1);
+        for ((at, read), digest) in known.zip(reply.digests) {
+            let differs = *read.digest.get_or_insert(digest) != digest && !active(Mutant::CopiesUncompared);
+            self.disputed |= u64::from(differs) << at;
+            if is_supplier && let Some(answer) = answers.next() {
+                read.agreed.answer = answer;
+            }
+        }
     }
 }
 
-impl Reader {
+impl ComparedRead {
     #[inline]
     pub(crate) fn confirm(self, site: &mut Site) {
-        match self {
-            Self::Command(origin, _, _, outcome) => site.finish(origin, outcome),
-            Self::Operation(op, agreed) => site.notify(op, Event::Compared(agreed)),
+        match &self.reader {
+            Reader::Command(origin, command) => match outcome_of(command, &self.agreed, site.expiry_wall()) {
+                Some(outcome) => site.finish(*origin, outcome),
+                None => self.give_up(false, site),
+            },
+            Reader::Operation(op) => site.notify(*op, Event::Compared(Compared::Agreed(self.agreed))),
         }
     }
 
     /// Sends the read on to a round.
     pub(crate) fn give_up(self, is_disputed: bool, site: &mut Site) {
-        match self {
-            Self::Command(origin, command, deadline, _) => {
-                let read = Local::ReadRecords(origin, Box::new(command), deadline, is_disputed);
+        match self.reader {
+            Reader::Command(origin, command) => {
+                let read = Local::ReadRecords(origin, Box::new(command), self.deadline, is_disputed);
                 site.local.push_back(read);
             }
-            Self::Operation(op, _) if is_disputed => site.notify(op, Event::Compared(Compared::Disputed)),
-            Self::Operation(op, _) => site.notify(op, Event::Compared(Compared::Unknown)),
+            Reader::Operation(op) if is_disputed => site.notify(op, Event::Compared(Compared::Disputed)),
+            Reader::Operation(op) => site.notify(op, Event::Compared(Compared::Unknown)),
         }
     }
 }

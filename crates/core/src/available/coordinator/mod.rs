@@ -2,7 +2,6 @@
 //! top to bottom: how it starts, how it handles each reply, how it ends.
 
 use crate::available::coordinator::lifecycle::{Meta, OperationProgress};
-use crate::available::coordinator::replica_choice::Breadth;
 use crate::base::id::NodeId;
 use crate::model::command::Command;
 use crate::site::Site;
@@ -119,9 +118,7 @@ impl Operation {
             Command::View(ref view) if let Some(begun) = count_fields::CountingFields::start(meta, view, site) => {
                 Some(Self::CountFields(Box::new(begun)))
             }
-            Command::Get(_) | Command::View(_) => {
-                view::View::start(meta, command, Breadth::Quorum, site).map(Self::View)
-            }
+            Command::Get(_) | Command::View(_) => view::View::start(meta, command, false, site).map(Self::View),
             Command::List(command) => {
                 list::Listing::start(meta, command, site).map(|begun| Self::List(Box::new(begun)))
             }

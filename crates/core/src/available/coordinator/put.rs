@@ -91,8 +91,8 @@ impl Putting {
     pub(crate) fn on(&mut self, event: Event, site: &mut Site) -> OperationProgress {
         match (&mut self.stage, event) {
             (&mut Stage::Comparing(r), Event::Compared(compared)) => match compared {
-                Compared::Agreed { answer, .. } => {
-                    self.on_base(&Merged::agreed(answer, site.routing.partitions()), site)
+                Compared::Agreed(agreed) => {
+                    self.on_base(&Merged::agreed(agreed.answer, site.routing.partitions()), site)
                 }
                 Compared::Disputed => self.read_records(r, Sources::near(), site),
                 Compared::Unknown => self.read_records(r, Sources::quorum(false), site),
@@ -235,7 +235,8 @@ impl Putting {
             return self.read_records(r, Sources::all(strict), site);
         }
         let question = Question::of_record(self.plan.key.clone());
-        site.local.push_back(Local::Compare(self.meta.id, r, question));
+        site.local
+            .push_back(Local::Compare(self.meta.id, r, question, self.meta.deadline));
         self.stage = Stage::Comparing(r);
         OperationProgress::Continue
     }

@@ -2,9 +2,11 @@
 
 use smallvec::SmallVec;
 
+use crate::base::features;
 use crate::base::id::NodeId;
 use crate::base::limits::HOLD_BACK_MS_MAX;
-use crate::model::quorum::{Replica, Tally, Verdict};
+use crate::model::outcome::Answered;
+use crate::model::quorum::{QuorumSize, Replica, Replicas, Tally, Verdict};
 use crate::site::Site;
 
 /// Peers whose usual latencies differ by less than this are equally near, so that they share the reads.
@@ -30,6 +32,66 @@ pub(crate) struct Spares {
     pub slow: SmallVec<[NodeId; 4]>,
     /// After how many microseconds without a quorum they are asked.
     pub after_us: u64,
+}
+
+/// The peers that [compare](super::comparison) the reads of a set of replicas at a quorum.
+#[derive(Debug)]
+pub(crate) struct Confirmers {
+    pub replicas: Replicas,
+    pub r: QuorumSize,
+    /// False if the quorum can't be met, or if the peers know no comparisons.
+    pub is_possible: bool,
+    pub peers: SmallVec<[NodeId; 2]>,
+    /// The peer that sends its answers, if this node is no replica.
+    pub supplier: Option<NodeId>,
+    /// How long the peers may take before the spares are needed.
+    pub wait_us: u64,
+    pub answered: Answered,
+    /// A wide read would ask further peers.
+    pub has_near_spares: bool,
+    pub lacks_replica: bool,
+    pub avoids_slow_peer: bool,
+}
+
+impl Confirmers {
+    pub(crate) fn choose(replicas: Replicas, r: QuorumSize, site: &mut Site) -> Self {
+        let own_dc = site.routing.own_dc();
+        let mut tally = Tally::new(&replicas, r.need_or_all(&replicas, own_dc));
+        let (mut asked, away): (SmallVec<[_; 3]>, SmallVec<[_; 3]>) = replicas
+            .iter()
+            .copied()
+            .partition(|replica| site.is_reachable(replica.node));
+        away.iter().for_each(|replica| tally.fail(replica.node));
+        let spares = take_spares(&mut asked, &tally, Breadth::Quorum, site);
+        let others = asked.iter().map(|replica| replica.node).filter(|node| *node != site.id);
+        let mut peers = SmallVec::from_iter(others);
+        peers.sort_unstable();
+        let cost_of = |replica: &&Replica| (replica.dc != own_dc, rotation_of(replica.node, &asked, site));
+        let nearest = asked.iter().min_by_key(cost_of).map(|replica| replica.node);
+        let is_near = |node: &NodeId| site.routing.dc_of(*node) == own_dc && !spares.slow.contains(node);
+        Self {
+            is_possible: r.need(&replicas, own_dc).is_ok()
+                && tally.verdict() != Verdict::Unreachable
+                && (peers.is_empty() || site.has_feature(features::RELEASE_0_5)),
+            supplier: if peers.len() == asked.len() { nearest } else { None },
+            peers,
+            wait_us: if spares.nodes.is_empty() {
+                u64::MAX
+            } else {
+                spares.after_us
+            },
+            answered: Answered {
+                answered: asked.len() as u8,
+                n: replicas.len() as u8,
+                sloppy: false,
+            },
+            has_near_spares: spares.nodes.iter().any(is_near),
+            lacks_replica: !away.is_empty(),
+            avoids_slow_peer: !spares.slow.is_empty(),
+            replicas,
+            r,
+        }
+    }
 }
 
 /// A peer that could be asked. The order of the fields is the order of preference.

@@ -12,6 +12,7 @@ use crate::available::coordinator::replica_choice::Breadth;
 use crate::available::coordinator::validate::{self, CheckedTarget};
 use crate::available::coordinator::visible_values::found;
 use crate::base::limits::{FIELDS_BYTES_MAX, GATHER_BYTES_MAX, RECORD_BYTES_EXPECTED, STEP_RECORDS_MAX};
+use crate::base::time::{Hlc, Wall};
 use crate::model::causality::Record;
 use crate::model::command::{Command, Get, ViewKey};
 use crate::model::key::RecordKey;
@@ -22,7 +23,7 @@ use crate::model::quorum::QuorumSize;
 use crate::model::read::ReadWant;
 use crate::model::storage::Range;
 use crate::site::Site;
-use crate::site::event::{Compared, Event};
+use crate::site::event::{Agreed, Compared, Event};
 use crate::site::local::Local;
 use crate::site::memory_budget::Reservation;
 
@@ -37,8 +38,8 @@ pub(crate) struct View {
 }
 
 impl View {
-    /// Asks the replicas for a get or a view.
-    pub(crate) fn start(meta: Meta, command: Command, breadth: Breadth, site: &mut Site) -> Option<Box<Self>> {
+    /// Asks the replicas for a get or a view: all near ones if its comparison was disputed.
+    pub(crate) fn start(meta: Meta, command: Command, is_disputed: bool, site: &mut Site) -> Option<Box<Self>> {
         let is_get = matches!(command, Command::Get(_));
         let (target, want, options) = match command {
             Command::Get(Get { target, options }) => (target, Want::Fields(Vec::new()), options),
@@ -56,9 +57,10 @@ impl View {
             Ok(begun) => begun,
             Err(failure) => return validate::fail(meta, failure, site),
         };
-        let sources = match breadth {
-            Breadth::Near => Sources::near(),
-            Breadth::Quorum | Breadth::All => Sources::quorum(options.strict),
+        let sources = if is_disputed {
+            Sources::near()
+        } else {
+            Sources::quorum(options.strict)
         };
         let mut op = Box::new(Self {
             is_get,
@@ -113,6 +115,32 @@ impl View {
     }
 }
 
+/// What a get or a view answers after a comparison; `None` if it needs further fields.
+#[inline]
+pub(crate) fn outcome_of(command: &Command, agreed: &Agreed, wall: Wall) -> Option<Outcome> {
+    let answer = &agreed.answer;
+    let cleared_at = answer.cleared.first().map_or(Hlc::ZERO, |clear| clear.2);
+    let Command::View(ViewKey { want, .. }) = command else {
+        let record = answer.records.first().map(|(_, record)| &**record);
+        return Some(Outcome::Found(Box::new(found(
+            record,
+            cleared_at,
+            wall,
+            agreed.answered,
+        ))));
+    };
+    let mut gathered = Gathered {
+        partition_cleared_at: cleared_at,
+        whole: agreed.is_range && answer.complete_up_to.is_none(),
+        next: answer.complete_up_to.clone(),
+        ..Gathered::begin(want)
+    };
+    for (key, record) in &answer.records {
+        gathered.absorb(key, record);
+    }
+    decides(&gathered, want, wall).then(|| Outcome::View(Box::new(view(&gathered, want, wall)), agreed.answered))
+}
+
 /// The records of one Redis key, read in as many rounds as it takes.
 #[derive(Debug)]
 pub(crate) struct Gathering {
@@ -165,7 +193,8 @@ impl Gathering {
         }
         self.round = None;
         let question = Question::of_view(self.plan.key.clone(), want);
-        site.local.push_back(Local::Compare(self.meta.id, self.r, question));
+        site.local
+            .push_back(Local::Compare(self.meta.id, self.r, question, self.meta.deadline));
         RoundState::Pending
     }
 
@@ -215,14 +244,14 @@ impl Gathering {
 
     fn on_compared(&mut self, compared: Compared, want: &Want, site: &mut Site) -> RoundState {
         match compared {
-            Compared::Agreed {
-                answer,
-                is_range,
-                answered,
-            } => {
-                self.answered = answered;
+            Compared::Agreed(agreed) => {
+                self.answered = agreed.answered;
                 self.skipped = None;
-                self.add(Merged::agreed(answer, site.routing.partitions()), is_range, want);
+                self.add(
+                    Merged::agreed(agreed.answer, site.routing.partitions()),
+                    agreed.is_range,
+                    want,
+                );
                 if self.bytes > site.memory_budget.short_bytes_max {
                     self._share = Some(site.memory_budget.hold(self.bytes));
                 }

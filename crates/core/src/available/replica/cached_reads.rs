@@ -1,6 +1,6 @@
-//! Reads within one key that need no job, because the store shows their records without waiting.
-//! They serve [comparisons](crate::available::coordinator::comparison), and work on stored forms, so that a peer
-//! decodes nothing.
+//! Reads within one key that need no job, because the store has their records in memory. They serve
+//! [comparisons](crate::available::coordinator::comparison), and work on stored forms, so that a digest decodes
+//! nothing.
 
 use std::sync::Arc;
 
@@ -18,12 +18,15 @@ use crate::model::digest::Digest;
 use crate::model::key::RecordKey;
 use crate::model::read::ReadWant;
 use crate::model::storage::{CachedRecords, Kept};
+use crate::protocol::bundle::names_bytes;
 use crate::protocol::comparison::{COMPARED_BYTES_MAX, COMPARED_READS_MAX, Compare, CompareReply};
 use crate::protocol::message::{Message, ReadAnswer, Records};
 use crate::site::Site;
 
 /// What a name counts for beside its record.
-const NAME_BYTES: usize = 512;
+pub(crate) const NAME_BYTES: usize = 512;
+/// The answers in one reply weigh no more than this, so that they hold up no other message for long.
+const ANSWERS_BYTES_MAX: usize = 128 << 10;
 
 /// What a read makes of the records that it passes.
 #[derive(Debug, Default)]
@@ -35,6 +38,9 @@ pub(crate) struct Reading {
     records: Option<Records>,
     /// The work so far, which counts against [`COMPARED_BYTES_MAX`].
     pub bytes: usize,
+    /// A record may be loaded if that takes no waiting. A read that may be repeated must not, since the cache would
+    /// take it for two.
+    pub may_load: bool,
     is_broken: bool,
 }
 
@@ -76,36 +82,45 @@ impl Reading {
 }
 
 impl LocalReplica {
-    /// Tells a peer which of its reads this replica would answer as the peer has.
+    /// Sends a peer the digests of the answers that this replica has in memory, and the answers if it wants them.
     pub(crate) fn compare(&self, from: NodeId, compare: &Compare, site: &mut Site, cache: &mut dyn CachedRecords) {
         let mut reply = CompareReply {
             op: compare.op,
-            same: 0,
-            different: 0,
+            known: 0,
+            digests: Vec::with_capacity(compare.reads.len()),
+            answers: Vec::new(),
         };
-        let mut reading = Reading {
-            digest: Some(Digest::default()),
-            ..Reading::default()
-        };
-        for (at, read) in compare.reads.iter().enumerate().take(COMPARED_READS_MAX) {
-            if reading.bytes > COMPARED_BYTES_MAX {
+        let mut reading = Reading::of_records(true);
+        if !compare.wants_answers {
+            reading.records = None;
+        }
+        let mut answers_bytes = 0;
+        for (at, (epoch, want)) in compare.reads.iter().enumerate().take(COMPARED_READS_MAX) {
+            if reading.bytes > COMPARED_BYTES_MAX || answers_bytes > ANSWERS_BYTES_MAX {
                 break;
             }
             reading.restart();
-            let is_in_time = site.routing.is_question_in_time(read.epoch, &read.want);
-            if !is_in_time || self.pass_cached(&read.want, &mut reading, site, cache).is_none() {
+            if !site.routing.is_question_in_time(*epoch, want) {
                 continue;
             }
-            if reading.digest == Some(Digest(read.digest)) || active(Mutant::CopiesUncompared) {
-                reply.same |= 1 << at;
-            } else {
-                reply.different |= 1 << at;
+            let Some(answer) = self.cached_answer(want, &mut reading, site, cache) else {
+                continue;
+            };
+            if compare.wants_answers {
+                // The peer has reserved no memory for a long answer.
+                if answer.weight() > site.memory_budget.short_bytes_max {
+                    continue;
+                }
+                answers_bytes += answer.weight();
+                reply.answers.push(answer);
             }
+            reply.known |= 1 << at;
+            reply.digests.extend(reading.digest.map(|digest| digest.0));
         }
         site.send(&[from], Message::CompareReply(reply));
     }
 
-    /// The answer to a read; `None` if it needs a job.
+    /// The answer to a read, without records if `reading` wants none. `None` if it needs a job.
     #[inline]
     pub(crate) fn cached_answer(
         &self,
@@ -115,7 +130,7 @@ impl LocalReplica {
         cache: &mut dyn CachedRecords,
     ) -> Option<ReadAnswer> {
         let (key, cleared_at, next) = self.pass_cached(want, reading, site, cache)?;
-        let mut records = reading.records.as_mut().map(std::mem::take)?;
+        let mut records = reading.records.as_mut().map(std::mem::take).unwrap_or_default();
         if let ReadWant::Range { above, .. } = want {
             let hidden_up_to = cleared_at.max(*above);
             records.retain(|(_, record)| record.as_lww().is_none_or(|lww| lww.highest() > hidden_up_to));
@@ -167,7 +182,7 @@ impl LocalReplica {
                 if keys.len() > STEP_RECORDS_MAX as usize + 1 || !keys[1..].iter().all(is_ready_field) {
                     return None;
                 }
-                reading.bytes += NAME_BYTES * keys.len();
+                reading.bytes += NAME_BYTES * keys.len() + names_bytes(want);
                 for key in keys {
                     if reading.bytes > 2 * COMPARED_BYTES_MAX {
                         return None;
@@ -181,7 +196,8 @@ impl LocalReplica {
                     }
                     let kept = match cache.kept(key, class) {
                         Some(kept) => kept,
-                        None => cache.at_hand(key, class)?.map(|record| Kept::Decoded(record)),
+                        None if reading.may_load => cache.at_hand(key, class)?.map(|record| Kept::Decoded(record)),
+                        None => return None,
                     };
                     if let Some(kept) = kept {
                         reading.add(key, kept);
@@ -195,23 +211,11 @@ impl LocalReplica {
                 ..
             } => {
                 let size = page_size(*records_max, *bytes_max);
-                let add = |reading: &mut Reading, key: &RecordKey, kept: Kept<'_>| {
+                next = cache.lend_page(range, class, size, &mut |key, kept| {
                     reading.is_broken |= is_shown && self.is_busy_with(key) && !active(Mutant::AtOnceUndurable);
                     reading.bytes += NAME_BYTES;
                     reading.add(key, kept);
-                };
-                next = match cache.lend_page(range, class, size, &mut |key, kept| add(reading, key, kept)) {
-                    Some(next) => next,
-                    None => {
-                        reading.restart();
-                        let page = cache.page_at_hand(range, class, size);
-                        let page = page.filter(|page| page.damaged.is_empty())?;
-                        for (key, record) in &page.records {
-                            add(reading, key, Kept::Decoded(record));
-                        }
-                        page.next
-                    }
-                };
+                })?;
             }
         }
         let cleared_at = self.cleared.at(&first);

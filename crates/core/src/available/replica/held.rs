@@ -63,11 +63,11 @@ impl HeldRecords {
         held
     }
 
-    /// Holds for one more job a record that a commit has just written or removed.
-    pub(crate) fn hold_written(&mut self, key: &RecordKey, record: Option<&Arc<Record>>, commit: CommitId) {
+    /// Holds for one more job a record that a commit has just removed.
+    pub(crate) fn hold_removed(&mut self, key: &RecordKey, commit: CommitId) {
         let held = self.held.entry(key.clone()).or_default();
         held.users += 1;
-        held.current = Current::Known(record.cloned());
+        held.current = Current::Known(None);
         held.loaded_hash = None;
         held.last_commit = commit;
     }

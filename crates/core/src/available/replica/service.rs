@@ -251,12 +251,12 @@ impl LocalReplica {
         let held = self.held.hold(key);
         if held.users == 1 {
             let class = site.class_of(key.bucket());
-            if let Some(stored) = cache.lend_stored(key, class)
-                && let Some(record) = stored.map_or(Some(None), |stored| codec::decode_kept(stored).map(Some))
+            if let Some(Some(Kept::Encoded(stored))) = cache.kept(key, class)
+                && let Some(record) = codec::decode_kept(stored)
             {
-                held.current = Current::Known(record.map(Arc::new));
+                held.current = Current::Known(Some(Arc::new(record)));
                 let is_in_tree = site.trees.group(key.bucket()).is_some();
-                held.loaded_hash = is_in_tree.then(|| site.trees.hash_of(key, stored.map(Kept::Encoded)));
+                held.loaded_hash = is_in_tree.then(|| site.trees.hash_of(key, Some(Kept::Encoded(stored))));
             } else if let Some(record) = cache.at_hand(key, class) {
                 held.current = Current::Known(record.cloned());
             } else {

@@ -174,7 +174,7 @@ impl LocalReplica {
                 self.cleared.forget(&key);
             }
             site.field_counts.on_write(&key, None, None, commit);
-            self.held.hold_written(&key, None, commit);
+            self.held.hold_removed(&key, commit);
             job.held.push(key.clone());
             let record = None;
             writes.push(Write { key, record, class });

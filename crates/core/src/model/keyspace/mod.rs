@@ -250,6 +250,18 @@ impl Update {
         )
     }
 
+    /// How many fields or members the update names.
+    #[must_use]
+    pub(crate) fn fields_named(&self) -> usize {
+        match self {
+            Self::HashSet(fields) | Self::HashSetEach(fields) => fields.len(),
+            Self::HashDel(fields) | Self::SetAdd(fields) | Self::SetAddEach(fields) | Self::SetRemove(fields) => {
+                fields.len()
+            }
+            other => usize::from(matches!(other, Self::HashIncr { .. })),
+        }
+    }
+
     /// The bytes of values and fields that the update carries.
     #[must_use]
     pub(crate) fn payload_bytes(&self) -> usize {

@@ -18,7 +18,7 @@ use crate::model::key::RecordKey;
 use crate::model::read::ReadWant;
 use crate::model::storage::{Range, Space};
 use crate::protocol::bundle::BUNDLE_ITEMS_MAX;
-use crate::protocol::comparison::{COMPARED_READS_MAX, Compare, CompareReply, ComparedRead};
+use crate::protocol::comparison::{COMPARED_READS_MAX, Compare, CompareReply};
 use crate::protocol::message::{Message, Read, ReadAnswer, ReadReply, Records, WriteRecords, WriteReply, WriteResult};
 use crate::protocol::wire::{EncodeError, WireError, forward, v1};
 
@@ -26,14 +26,15 @@ use crate::protocol::wire::{EncodeError, WireError, forward, v1};
 // 0 any item:       length, a packet without header fields
 // 1 read:           op u64, attempt, epoch, names
 // 2 range read:     op u64, attempt, epoch, range
-// 3 comparison:     op u64, count, (digest u128, epoch, 1 and names or 2 and range)*
-// 4 its reply:      op u64, same, different
-// 5 whole answer:   op u64, attempt, records, count, (partition, bucket, clock)*
+// 3 comparison:     op u64, wants answers u8, count, (epoch, 1 and names or 2 and range)*
+// 4 its reply:      op u64, known, (digest u128)*, has answers u8, (answer, length, next name)*
+// 5 whole answer:   op u64, attempt, answer
 // 6 write:          op u64, attempt, epoch, receiver, token u64, frees space u8, records
 // 7 write has won:  op u64, attempt
 // 8 forward, and 9 its reply: see `forward.rs`
 //   names:          bytes max, count, (length, name)*
 //   range:          bytes max, records max, above, bucket, length, start, length, end
+//   answer:         records, count, (partition, bucket, clock)*
 //   records:        count, (length, name, length u32, stored form)*
 const ANY: u8 = 0;
 const READ: u8 = 1;
@@ -62,12 +63,7 @@ pub(super) fn pack(items: &[Message], pack_any: PackAny) -> Result<Bytes, Encode
                 push_read(read, &mut out)
             }
             Message::Compare(compare) => push_compare(compare, &mut out),
-            Message::CompareReply(reply) => {
-                out.push(COMPARE_REPLY);
-                out.extend_from_slice(&reply.op.0.to_le_bytes());
-                push_varint(&mut out, reply.same);
-                push_varint(&mut out, reply.different);
-            }
+            Message::CompareReply(reply) => push_compare_reply(reply, &mut out),
             Message::Forward(item) if forward::is_short(item) => {
                 out.push(FORWARD);
                 forward::push(item, &mut out);
@@ -76,7 +72,10 @@ pub(super) fn pack(items: &[Message], pack_any: PackAny) -> Result<Bytes, Encode
                 out.push(FORWARD_REPLY);
                 forward::push_reply(reply, &mut out);
             }
-            Message::ReadReply(reply) if is_whole(&reply.answer) => push_answer(reply, &mut out),
+            Message::ReadReply(reply) if is_whole(&reply.answer) => {
+                push_head(WHOLE_ANSWER, reply.op, reply.attempt, &mut out);
+                push_answer(&reply.answer, &mut out);
+            }
             Message::Write(write)
                 if let (Some(op), None, [session]) = (write.op, write.fallback_for, &write.sessions[..]) =>
             {
@@ -138,11 +137,7 @@ fn short(form: u8, cursor: &mut Cursor<'_>) -> Result<Message, Malformed> {
     let op = OpId(cursor.u64()?);
     match form {
         COMPARE => return compare(op, cursor).map(Message::Compare),
-        COMPARE_REPLY => {
-            let same = cursor.varint()?;
-            let different = cursor.varint()?;
-            return Ok(Message::CompareReply(CompareReply { op, same, different }));
-        }
+        COMPARE_REPLY => return compare_reply(op, cursor).map(Message::CompareReply),
         FORWARD => return forward::read(op, cursor).map(Message::Forward),
         FORWARD_REPLY => return forward::read_reply(op, cursor).map(Message::ForwardReply),
         _ => {}
@@ -192,27 +187,69 @@ fn push_compare(compare: &Compare, out: &mut Vec<u8>) {
     out.reserve(64 * compare.reads.len());
     out.push(COMPARE);
     out.extend_from_slice(&compare.op.0.to_le_bytes());
+    compare.wants_answers.pack(out);
     push_varint(out, compare.reads.len() as u64);
-    for read in &compare.reads {
-        out.extend_from_slice(&read.digest.to_le_bytes());
-        push_varint(out, read.epoch.0);
-        out.push(form_of(&read.want));
-        push_want(&read.want, out);
+    for (epoch, want) in &compare.reads {
+        push_varint(out, epoch.0);
+        out.push(form_of(want));
+        push_want(want, out);
     }
 }
 
 fn compare(op: OpId, cursor: &mut Cursor<'_>) -> Result<Compare, Malformed> {
-    let reads = list(cursor, size_of::<u128>(), |cursor| {
-        let digest = u128::from(cursor.u64()?) | u128::from(cursor.u64()?) << 64;
-        let epoch = Epoch(cursor.varint()?);
-        let form = cursor.u8()?;
-        let want = want(form, cursor)?;
-        Ok(ComparedRead { epoch, want, digest })
-    })?;
-    if reads.len() > COMPARED_READS_MAX {
+    let wants_answers = bool::unpack(cursor)?;
+    let count = number(cursor)?;
+    if count > COMPARED_READS_MAX {
         return Err(Malformed);
     }
-    Ok(Compare { op, reads })
+    let mut reads = Vec::with_capacity(count);
+    for _ in 0..count {
+        let epoch = Epoch(cursor.varint()?);
+        let form = cursor.u8()?;
+        reads.push((epoch, want(form, cursor)?));
+    }
+    Ok(Compare {
+        op,
+        wants_answers,
+        reads,
+    })
+}
+
+fn push_compare_reply(reply: &CompareReply, out: &mut Vec<u8>) {
+    out.push(COMPARE_REPLY);
+    out.extend_from_slice(&reply.op.0.to_le_bytes());
+    push_varint(out, reply.known);
+    for digest in &reply.digests {
+        out.extend_from_slice(&digest.to_le_bytes());
+    }
+    (!reply.answers.is_empty()).pack(out);
+    for answer in &reply.answers {
+        push_answer(answer, out);
+        push_bytes(out, answer.complete_up_to.as_deref().unwrap_or_default());
+    }
+}
+
+fn compare_reply(op: OpId, cursor: &mut Cursor<'_>) -> Result<CompareReply, Malformed> {
+    let known = cursor.varint()?;
+    let count = known.count_ones() as usize;
+    let mut digests = Vec::with_capacity(count);
+    for _ in 0..count {
+        digests.push(u128::from(cursor.u64()?) | u128::from(cursor.u64()?) << 64);
+    }
+    let count = if bool::unpack(cursor)? { count } else { 0 };
+    let mut answers = Vec::with_capacity(count);
+    for _ in 0..count {
+        let mut answer = answer(cursor)?;
+        let next = slice(cursor)?;
+        answer.complete_up_to = (!next.is_empty()).then(|| Bytes::copy_from_slice(next));
+        answers.push(answer);
+    }
+    Ok(CompareReply {
+        op,
+        known,
+        digests,
+        answers,
+    })
 }
 
 fn form_of(want: &ReadWant) -> u8 {
@@ -276,11 +313,10 @@ fn is_whole(answer: &ReadAnswer) -> bool {
     answer.is_plain() && answer.complete_up_to.is_none() && answer.highest == Hlc::ZERO
 }
 
-fn push_answer(reply: &ReadReply, out: &mut Vec<u8>) {
-    push_head(WHOLE_ANSWER, reply.op, reply.attempt, out);
-    push_records(&reply.answer.records, out);
-    push_varint(out, reply.answer.cleared.len() as u64);
-    for (partition, bucket, at) in &reply.answer.cleared {
+fn push_answer(answer: &ReadAnswer, out: &mut Vec<u8>) {
+    push_records(&answer.records, out);
+    push_varint(out, answer.cleared.len() as u64);
+    for (partition, bucket, at) in &answer.cleared {
         push_varint(out, partition.0.into());
         push_varint(out, bucket.0.into());
         push_varint(out, at.0);

@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 
+use crate::base::cursor::{Cursor, push_varint};
 use crate::base::id::{BucketId, Epoch, NodeId, OpId};
+use crate::base::limits::STEP_RECORDS_MAX;
 use crate::model::causality::{LwwRecord, Record};
 use crate::model::command::{Command, Options, Target, UpdateKey};
 use crate::model::key::RecordKey;
@@ -13,30 +15,30 @@ use crate::model::outcome::{Answered, Outcome};
 use crate::model::read::ReadWant;
 use crate::model::storage::{Range, Space};
 use crate::protocol::bundle::BUNDLE_ITEMS_MAX;
-use crate::protocol::comparison::{COMPARED_READS_MAX, Compare, CompareReply, ComparedRead};
+use crate::protocol::comparison::{COMPARED_READS_MAX, Compare, CompareReply};
 use crate::protocol::message::{
     Envelope, Forward, ForwardReply, Message, Read, ReadAnswer, ReadReply, Refusal, Refused, WriteRecords, WriteReply,
     WriteResult,
 };
 use crate::protocol::wire::tests::{framed, hex, pulse};
-use crate::protocol::wire::{decode, encode};
+use crate::protocol::wire::{decode, encode, forward};
 
 const OP: OpId = OpId(9);
-const COMPARE_REPLY: Message = Message::CompareReply(CompareReply {
-    op: OP,
-    same: 5,
-    different: 2,
-});
 
 fn compare(count: usize, want: ReadWant) -> Message {
-    let read = ComparedRead {
-        epoch: Epoch(3),
-        want,
-        digest: 6,
-    };
     Message::Compare(Compare {
         op: OP,
-        reads: vec![read; count],
+        wants_answers: true,
+        reads: vec![(Epoch(3), want); count],
+    })
+}
+
+fn compare_reply(answers: Vec<ReadAnswer>) -> Message {
+    Message::CompareReply(CompareReply {
+        op: OP,
+        known: 4,
+        digests: vec![6],
+        answers,
     })
 }
 
@@ -129,9 +131,12 @@ fn the_items_of_bundles_have_these_bytes_for_ever() {
         ),
         (
             compare(1, range),
-            "0309000000000000000106000000000000000000000000000000_03026408040101610162".replace('_', ""),
+            "030900000000000000_0101_03026408040101610162".replace('_', ""),
         ),
-        (COMPARE_REPLY, "0409000000000000000502".into()),
+        (
+            compare_reply(vec![answer.clone()]),
+            format!("040900000000000000040600000000000000000000000000000001_01{record}0000").replace('_', ""),
+        ),
         (
             Message::Forward(forward),
             "08090000000000000002036408000000000000000000_01016b00_00000000_010c0100".replace('_', ""),
@@ -162,7 +167,7 @@ fn the_items_of_bundles_have_these_bytes_for_ever() {
 
 #[test]
 fn a_bundle_that_is_empty_or_too_long_or_holds_other_messages_is_refused() {
-    let item = COMPARE_REPLY;
+    let item = compare_reply(Vec::new());
     let bundle = |count| Message::Bundle(vec![item.clone(); count]);
     let counts = [0, 2, BUNDLE_ITEMS_MAX, BUNDLE_ITEMS_MAX + 1];
     assert_eq!(counts.map(|count| is_read(bundle(count))), [false, true, true, false]);
@@ -176,4 +181,17 @@ fn a_comparison_with_more_reads_than_its_reply_has_bits_is_refused() {
     let want = ReadWant::records(vec![RecordKey::new(BucketId(1), 5, b"k", b"")]);
     assert!(is_read(compare(COMPARED_READS_MAX, want.clone())));
     assert!(!is_read(compare(COMPARED_READS_MAX + 1, want)));
+}
+
+#[test]
+fn a_short_forward_with_more_fields_than_a_step_takes_is_refused() {
+    let forward_with = |members: u32| {
+        let mut item = vec![0; 13];
+        item.extend_from_slice(b"\x01\x01k\0\0\0\0\0\x01\x0e");
+        push_varint(&mut item, members.into());
+        item.resize(item.len() + members as usize, 0);
+        forward::read(OP, &mut Cursor::new(&item))
+    };
+    assert!(forward_with(STEP_RECORDS_MAX).is_ok());
+    assert!(forward_with(STEP_RECORDS_MAX + 1).is_err() && forward_with(1 << 20).is_err());
 }

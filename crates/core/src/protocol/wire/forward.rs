@@ -1,8 +1,9 @@
-//! The short forms that forwards and their replies have in a bundle. They cover all updates, and the puts that Redis's
+//! The short forms that forwards and their replies have in a bundle. They cover the updates and puts that Redis's
 //! commands make. Anything else takes [its prost form](super::command), which means the same.
 
 use crate::base::cursor::{Cursor, Malformed};
 use crate::base::id::{Epoch, OpId};
+use crate::base::limits::STEP_RECORDS_MAX;
 use crate::base::packed::{Packed, enums, structs};
 use crate::base::time::{Hlc, Wall};
 use crate::model::causality::{ClientContext, Value};
@@ -12,6 +13,10 @@ use crate::model::outcome::{Answered, Outcome, Written};
 use crate::model::quorum::QuorumSize;
 use crate::protocol::message::{Forward, ForwardReply};
 use crate::protocol::wire::command::{pack_quorum, unpack_quorum};
+
+/// An empty field takes one byte here and many in memory, so a forward is read only this far. One that is bundled has
+/// a few kilobytes.
+const FORWARD_BYTES_MAX: usize = 32 << 10;
 
 // The first byte of a command, and of an outcome.
 const UPDATE: u8 = 1;
@@ -55,9 +60,17 @@ enums! {
 
 pub(super) fn is_short(forward: &Forward) -> bool {
     match &forward.command {
-        Command::Put(put) => put.request.is_none() && !matches!(put.context, PutContext::Seen(_)),
-        command => matches!(command, Command::Update(_)),
+        Command::Put(put) => {
+            let has_type = matches!(&put.action, PutAction::Value(value, _) if !value.content_type.is_empty());
+            put.request.is_none() && !matches!(put.context, PutContext::Seen(_)) && !has_type
+        }
+        Command::Update(update) => has_few_fields(&update.update),
+        _ => false,
     }
+}
+
+fn has_few_fields(update: &Update) -> bool {
+    update.fields_named() <= STEP_RECORDS_MAX as usize
 }
 
 /// Appends a [short](is_short) forward.
@@ -91,6 +104,13 @@ pub(super) fn push(forward: &Forward, out: &mut Vec<u8>) {
 
 /// Reads what follows the forward's `op`.
 pub(super) fn read(op: OpId, from: &mut Cursor<'_>) -> Result<Forward, Malformed> {
+    let mut item = Cursor::new(from.clone().take(from.left().min(FORWARD_BYTES_MAX))?);
+    let forward = read_item(op, &mut item)?;
+    from.take(item.at())?;
+    Ok(forward)
+}
+
+fn read_item(op: OpId, from: &mut Cursor<'_>) -> Result<Forward, Malformed> {
     Ok(Forward {
         op,
         number: from.varint()?,
@@ -114,7 +134,7 @@ fn command(from: &mut Cursor<'_>) -> Result<Command, Malformed> {
     };
     let context = match from.u8()? {
         UPDATE => {
-            let update = Update::unpack(from)?;
+            let update = Some(Update::unpack(from)?).filter(has_few_fields).ok_or(Malformed)?;
             return Ok(Command::Update(UpdateKey {
                 target,
                 update,

@@ -440,7 +440,9 @@ pub enum Resumed {
 /// messages, so no client can fill a queue.
 fn bytes_max(message: &Message, bytes: usize, queue_bytes_max: usize) -> Option<usize> {
     match message {
-        Message::ReadReply(_) | Message::ReadBatchReply(_) if bytes > LONG_ANSWER_BYTES => Some(queue_bytes_max / 4),
+        Message::ReadReply(_) | Message::CompareReply(_) | Message::ReadBatchReply(_) if bytes > LONG_ANSWER_BYTES => {
+            Some(queue_bytes_max / 4)
+        }
         // A write without an operation id is a repair, for which nobody waits. If it is refused, anti-entropy makes up
         // for it.
         Message::Write(write) if write.op.is_none() => Some(queue_bytes_max / 4),
@@ -448,6 +450,7 @@ fn bytes_max(message: &Message, bytes: usize, queue_bytes_max: usize) -> Option<
         Message::Bundle(_) => (message.urgency() == Urgency::Client).then_some(queue_bytes_max / 4),
         Message::Read(_)
         | Message::Compare(_)
+        | Message::CompareReply(_)
         | Message::ReadReply(_)
         | Message::ReadBatch(_)
         | Message::ReadBatchReply(_)
@@ -464,7 +467,6 @@ fn bytes_max(message: &Message, bytes: usize, queue_bytes_max: usize) -> Option<
         // Refusing is safe: a peer that misses a change of subscriptions copies the whole registry.
         Message::Presence(_) => Some(queue_bytes_max / 4),
         Message::WriteReply(_)
-        | Message::CompareReply(_)
         | Message::WriteBatchReply(_)
         | Message::ForwardReply(_)
         | Message::Refused(_)

@@ -46,7 +46,7 @@ impl CachedRecords for Disk {
     ) -> Option<Option<Bytes>> {
         let page = self
             .page_at_hand(range, class, size)
-            .filter(|page| class == StorageClass::Disk && page.damaged.is_empty())?;
+            .filter(|page| page.damaged.is_empty())?;
         for (key, record) in &page.records {
             visit(key, Kept::Encoded(&codec::encode(record)));
         }

@@ -26,7 +26,7 @@ use crate::model::outcome::{Answered, Cause, Certainty, Failure, Outcome, Writte
 use crate::model::quorum::{DcId, QuorumSize};
 use crate::model::storage::{Generation, Range, Space};
 use crate::protocol::anti_entropy::{AntiEntropyMessage, Level, TreeSet};
-use crate::protocol::comparison::{Compare, CompareReply, ComparedRead};
+use crate::protocol::comparison::{Compare, CompareReply};
 use crate::protocol::message::{
     BatchedWrite, Boot, BootReply, Envelope, Forward, ForwardReply, Generations, Message, Pull, PullReply, Read,
     ReadReply, Refusal, Refused, WriteBatch, WriteRecords, WriteReply, WriteResult,
@@ -489,14 +489,30 @@ fn item() -> impl Strategy<Value = Message> {
             _,
         ) if summary.is_some() || range.end.as_ref().is_some_and(|end| end.is_empty()) => None,
         (Message::Read(Read { op, epoch, want, .. }), 0) => {
-            let reads = vec![ComparedRead { epoch, want, digest }; digest as usize % 3];
-            Some(Message::Compare(Compare { op, reads }))
+            let reads = vec![(epoch, want); digest as usize % 3];
+            let wants_answers = digest % 2 == 0;
+            Some(Message::Compare(Compare {
+                op,
+                wants_answers,
+                reads,
+            }))
         }
-        (Message::ReadReply(ReadReply { op, .. }), 0) => Some(Message::CompareReply(CompareReply {
-            op,
-            same: digest as u64,
-            different: (digest >> 64) as u64,
-        })),
+        (Message::ReadReply(ReadReply { op, answer, .. }), 0) => {
+            let known = digest as u64 & 0x8000_0000_0000_0005;
+            let count = known.count_ones() as usize;
+            let answer = crate::protocol::message::ReadAnswer {
+                records: answer.records,
+                cleared: answer.cleared,
+                complete_up_to: answer.complete_up_to.filter(|next| !next.is_empty()),
+                ..Default::default()
+            };
+            Some(Message::CompareReply(CompareReply {
+                op,
+                known,
+                digests: vec![digest; count],
+                answers: vec![answer; count * (digest >> 127) as usize],
+            }))
+        }
         (Message::ReadReply(mut reply), 1) => {
             reply.answer = crate::protocol::message::ReadAnswer {
                 records: reply.answer.records,
