@@ -266,11 +266,15 @@ impl Node {
 
     /// Sends what the burst has gathered: comparisons, bundles and the open commit.
     pub(super) fn flush(&mut self) {
+        self.send_open_comparisons();
+        self.site.flush();
+    }
+
+    pub(super) fn send_open_comparisons(&mut self) {
         self.comparisons.choices.clear();
         while let Some(comparison) = self.comparisons.open.pop() {
             self.send_comparison(comparison);
         }
-        self.site.flush();
     }
 
     fn send_comparison(&mut self, mut comparison: Comparison) {

@@ -42,6 +42,8 @@ impl Node {
             self.tombstone_gc.on_peer_down(node, &mut self.site);
             self.group.on_broken(node, &mut self.site);
             self.consistent.on_broken(node, &mut self.site);
+            // An open comparison is no operation yet, and would not hear of the loss.
+            self.send_open_comparisons();
             for id in self.operations.ids() {
                 self.site.notify(id, Event::PeerDown(node));
             }

@@ -282,3 +282,18 @@ fn a_strict_get_asks_all_replicas() {
     begin_get(&mut cluster, node, Options { strict: true, ..USUAL });
     assert_eq!(cluster.reads_on_the_wire(), 2);
 }
+
+#[test]
+fn a_read_does_not_wait_for_a_peer_that_went_down_before_its_comparison_was_sent() {
+    let (mut cluster, node) = busy(3);
+    let id = cluster.add_to_turn(node, get(REDIS, "key", ALL));
+    // Commands begin before the burst ends once 64 of them wait. These have a comparison of their own.
+    for _ in 1..64 {
+        cluster.add_to_turn(node, get(REDIS, "key", USUAL));
+    }
+    assert_eq!(cluster.reads_on_the_wire(), 0, "the comparison is still open");
+    cluster.cut(cluster.names[1]);
+    cluster.end_turn(node);
+    cluster.deliver();
+    assert!(matches!(cluster.outcome(id), Some(Outcome::Failed(_))));
+}

@@ -251,7 +251,10 @@ impl LocalReplica {
         let held = self.held.hold(key);
         if held.users == 1 {
             let class = site.class_of(key.bucket());
-            if let Some(Some(Kept::Encoded(stored))) = cache.kept(key, class)
+            let kept = cache.kept(key, class);
+            if let Some(None) = kept {
+                held.current = Current::Known(None);
+            } else if let Some(Some(Kept::Encoded(stored))) = kept
                 && let Some(record) = codec::decode_kept(stored)
             {
                 held.current = Current::Known(Some(Arc::new(record)));

@@ -32,8 +32,7 @@ use torc_core::model::storage::{CleanMarker, StoreError, StoreHealth, StoreOp, S
 use torc_core::node::Node;
 use torc_core::protocol::client_registry::Change;
 use torc_core::protocol::effect::{Effect, Input, Notice, Outbox};
-use torc_core::protocol::message::{Envelope, Message, PullReply, ReadReply};
-use torc_core::protocol::read_batch::ReadBatchReply;
+use torc_core::protocol::message::{Envelope, Message};
 use torc_core::protocol::work::{PaceChange, Work};
 use torc_core::site::admission::AdmissionLimits;
 use torc_frontends::requests::Operation;
@@ -41,7 +40,7 @@ use torc_store::Store;
 
 use crate::shell::budget::Budget;
 use crate::shell::clients::{MemoryShare, OWN_BYTES};
-use crate::shell::links::{Links, Postponed, Resumed, without_answer};
+use crate::shell::links::{Links, Postponed, Resumed, waiting_for, without_answer};
 use crate::shell::measures::hot_keys::HotKeys;
 use crate::shell::measures::requests::RequestMeasures;
 use crate::shell::shared::SharedState;
@@ -525,10 +524,7 @@ impl Engine {
         for node in self.links.send_guarded(to, envelope, self.node.group().cluster()) {
             if matches!(envelope.message, Message::Bundle(_)) {
                 envelope.clone().unbundle().for_each(|item| self.send(&[node], &item));
-            } else if let Message::ReadReply(ReadReply { op, .. })
-            | Message::ReadBatchReply(ReadBatchReply { op, .. })
-            | Message::PullReply(PullReply { op, .. }) = envelope.message
-            {
+            } else if let Some(op) = waiting_for(&envelope.message) {
                 let attempt = envelope.message.attempt();
                 self.unsent.push_back(Input::Unanswered { node, op, attempt });
             } else if let Message::ForwardReply(reply) = &envelope.message {

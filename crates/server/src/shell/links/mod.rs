@@ -350,16 +350,18 @@ impl Links {
     /// Postpones a peer's read while earlier replies are still queued, so that only the client that asks for more than
     /// the connection can carry waits. Returns what is to be handled now.
     pub fn postpone(&mut self, from: NodeId, envelope: Box<Envelope>, now: Time) -> Postponed {
-        let (Message::Read(Read { op, .. }) | Message::ReadBatch(ReadBatch { op, .. })) = &envelope.message else {
-            return Postponed::No(envelope);
+        let op = match &envelope.message {
+            Message::Read(Read { op, .. }) | Message::ReadBatch(ReadBatch { op, .. }) => op,
+            Message::Compare(compare) if compare.wants_answers => &compare.op,
+            _ => return Postponed::No(envelope),
         };
         if !self.postpones_reads_of(from) {
             return Postponed::No(envelope);
         }
         let Link { outgoing, stats, .. } = self.links.get_mut(&from).expect("its queue is long");
         let mut postponed = outgoing.as_ref().expect("its queue is long").postponed();
-        // The gets of a refused batch come again one by one, and then wait their turn.
-        if postponed.len() >= POSTPONED_MAX || matches!(envelope.message, Message::ReadBatch(_)) {
+        // The reads of a refused batch or comparison come again one by one, and then wait their turn.
+        if postponed.len() >= POSTPONED_MAX || !matches!(envelope.message, Message::Read(_)) {
             stats.refused += 1;
             return Postponed::Full(*op, envelope.message.attempt());
         }
@@ -481,6 +483,17 @@ fn bytes_max(message: &Message, bytes: usize, queue_bytes_max: usize) -> Option<
         | Message::TombstoneGc(_)
         | Message::Raft(..)
         | Message::Cluster(_) => None,
+    }
+}
+
+/// The peer's operation that waits for this reply, and must hear of it if the queue refuses the reply.
+pub(crate) fn waiting_for(reply: &Message) -> Option<OpId> {
+    match reply {
+        Message::ReadReply(reply) => Some(reply.op),
+        Message::CompareReply(reply) => Some(reply.op),
+        Message::ReadBatchReply(reply) => Some(reply.op),
+        Message::PullReply(reply) => Some(reply.op),
+        _ => None,
     }
 }
 

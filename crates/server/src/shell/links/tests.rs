@@ -8,6 +8,7 @@ use torc_core::model::keyspace::UpdateReply;
 use torc_core::model::outcome::{Answered, Outcome};
 use torc_core::model::read::ReadWant;
 use torc_core::model::storage::Range;
+use torc_core::protocol::comparison::{Compare, CompareReply};
 use torc_core::protocol::message::{ForwardReply, Read, ReadAnswer, ReadReply};
 
 use super::outgoing::tests::drain;
@@ -144,6 +145,36 @@ fn a_batch_of_reads_is_refused_where_a_single_read_would_wait() {
         links.postpone(peer, batch, Time(0)),
         Postponed::Full(OpId(7), 0)
     ));
+}
+
+#[test]
+fn a_comparison_is_refused_on_a_crowded_link_only_if_it_wants_answers() {
+    let (mut links, peer, _outgoing) = linked();
+    assert!(links.send(&[peer], &answer(QUEUE_BYTES_MAX / 7)).is_empty());
+    let mut offer = |wants_answers| {
+        let compare = Compare {
+            op: OpId(7),
+            wants_answers,
+            reads: Vec::new(),
+        };
+        links.postpone(peer, Box::new(envelope(Message::Compare(compare))), Time(0))
+    };
+    assert!(matches!(offer(false), Postponed::No(_)));
+    assert!(matches!(offer(true), Postponed::Full(OpId(7), 0)));
+}
+
+#[test]
+fn a_comparison_whose_reply_is_refused_is_told() {
+    let (mut links, peer, _outgoing) = linked();
+    assert!(links.send(&[peer], &answer(QUEUE_BYTES_MAX)).is_empty());
+    let reply = envelope(Message::CompareReply(CompareReply {
+        op: OpId(7),
+        known: 1,
+        digests: vec![1],
+        answers: Vec::new(),
+    }));
+    assert_eq!(links.send(&[peer], &reply)[..], [peer]);
+    assert_eq!(waiting_for(&reply.message), Some(OpId(7)));
 }
 
 #[test]
