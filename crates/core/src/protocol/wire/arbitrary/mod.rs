@@ -1,5 +1,6 @@
 //! Proptest strategies for all messages between nodes.
 
+mod bundled;
 mod raft;
 mod reads;
 mod tombstone_gc;
@@ -26,12 +27,12 @@ use crate::model::outcome::{Answered, Cause, Certainty, Failure, Outcome, Writte
 use crate::model::quorum::{DcId, QuorumSize};
 use crate::model::storage::{Generation, Range, Space};
 use crate::protocol::anti_entropy::{AntiEntropyMessage, Level, TreeSet};
-use crate::protocol::comparison::{Compare, CompareReply};
 use crate::protocol::message::{
     BatchedWrite, Boot, BootReply, Envelope, Forward, ForwardReply, Generations, Message, Pull, PullReply, Read,
     ReadReply, Refusal, Refused, WriteBatch, WriteRecords, WriteReply, WriteResult,
 };
 use crate::protocol::read_batch::{CopiesBuilder, ReadBatch, ReadBatchReply};
+use crate::protocol::wire::arbitrary::bundled::item;
 use crate::protocol::wire::arbitrary::reads::{read_answer, read_want};
 use crate::protocol::wire::arbitrary::tombstone_gc::tombstone_gc;
 use crate::protocol::wire::arbitrary::updates::update;
@@ -476,57 +477,6 @@ fn anti_entropy() -> impl Strategy<Value = AntiEntropyMessage> {
             leaf
         }),
     ]
-}
-
-/// Any message that a bundle may hold.
-fn item() -> impl Strategy<Value = Message> {
-    let item = |(message, digest, form): (Message, u128, u8)| match (message, form) {
-        (
-            Message::Read(Read {
-                want: crate::model::read::ReadWant::Range { range, summary, .. },
-                ..
-            }),
-            _,
-        ) if summary.is_some() || range.end.as_ref().is_some_and(|end| end.is_empty()) => None,
-        (Message::Read(Read { op, epoch, want, .. }), 0) => {
-            let reads = vec![(epoch, want); digest as usize % 3];
-            let wants_answers = digest % 2 == 0;
-            Some(Message::Compare(Compare {
-                op,
-                wants_answers,
-                reads,
-            }))
-        }
-        (Message::ReadReply(ReadReply { op, answer, .. }), 0) => {
-            let known = digest as u64 & 0x8000_0000_0000_0005;
-            let count = known.count_ones() as usize;
-            let answer = crate::protocol::message::ReadAnswer {
-                records: answer.records,
-                cleared: answer.cleared,
-                complete_up_to: answer.complete_up_to.filter(|next| !next.is_empty()),
-                ..Default::default()
-            };
-            Some(Message::CompareReply(CompareReply {
-                op,
-                known,
-                digests: vec![digest; count],
-                answers: vec![answer; count * (digest >> 127) as usize],
-            }))
-        }
-        (Message::ReadReply(mut reply), 1) => {
-            reply.answer = crate::protocol::message::ReadAnswer {
-                records: reply.answer.records,
-                cleared: reply.answer.cleared,
-                ..Default::default()
-            };
-            Some(Message::ReadReply(reply))
-        }
-        (Message::Write(write), 0) => Some(Message::RelayWrite(write)),
-        (Message::Write(write), 1) => Some(Message::RelayedWrite(NodeId(digest as u32), write)),
-        (message @ (Message::Read(_) | Message::ReadReply(_) | Message::Write(_)), _) => Some(message),
-        (message, _) => message.bundled_bytes().map(|_| message),
-    };
-    (message(), any::<u128>(), 0_u8..4).prop_filter_map("it travels alone", item)
 }
 
 /// Any envelope that may be sent.
