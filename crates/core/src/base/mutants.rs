@@ -71,6 +71,8 @@ torc_txn::planted_bugs! {
     StaleEpochAccepted: Run("available"),
     /// A rebuilding replica's answer counts for r.
     RebuildingCounts: Run("available"),
+    /// A rebuild replaces a damaged record with its last source's copy, and does not read the earlier sources again.
+    RebuildForgetsDamage: Scenario("rebuilds::a_record_is_damaged_between_two_sources"),
     /// A forwarded put is tried at another replica although the first may have run it.
     ForwardStampedTwice: Run("available"),
     /// A member is called dead when this node alone fails to reach it.
@@ -91,6 +93,8 @@ torc_txn::planted_bugs! {
     BatchHidesWinner: Scenario("batches::a_later_put_is_stamped_below_an_earlier_one"),
     /// A comparison with several peers ends at the first reply.
     ComparedWithOnePeer: Scenario("batches::one_of_two_peers_differs"),
+    /// A node that has stalled runs a forwarded command which its sender has given up meanwhile.
+    ForwardOutlivesStall: Scenario("stalls::a_forward_is_given_up"),
     /// A comparison waits for ever for a peer that stays silent.
     ComparisonOutwaited: Scenario("batches::a_replica_hears_no_reads"),
     /// A comparison confirms a read whatever digests the peers send.

@@ -4,6 +4,7 @@
 use super::Node;
 use crate::base::features;
 use crate::base::id::NodeId;
+use crate::base::time::Time;
 use crate::cluster::LivenessView;
 use crate::gossip::Output;
 use crate::gossip::liveness::Liveness;
@@ -14,9 +15,12 @@ use crate::protocol::effect::{Effect, Notice};
 use crate::protocol::message::Message;
 use crate::protocol::work::Work;
 use crate::site::event::Event;
+use crate::site::silence::SILENCE_MS_MAX;
 
 /// The nonce of the probe that tells a leaving node which peers have heard the news. Gossip starts its own at random.
 const LEAVING_NONCE: u64 = u64::MAX;
+/// A timer that fires so many milliseconds late shows that the node could not run.
+const TIMER_LATE_MS: u64 = 100;
 
 impl Node {
     /// A connection came up or went away.
@@ -47,6 +51,16 @@ impl Node {
             for id in self.operations.ids() {
                 self.site.notify(id, Event::PeerDown(node));
             }
+        }
+    }
+
+    /// Records it if this node has stood still for so long that peers may have given up on it. An idle node also rests
+    /// that long, but is not late for a timer.
+    #[inline]
+    pub(super) fn notice_stall(&mut self, now: Time) {
+        let has_rested = now >= self.site.now.time.plus_ms(SILENCE_MS_MAX);
+        if has_rested && now >= self.next_deadline().plus_ms(TIMER_LATE_MS) {
+            self.site.peers.record_own_stall();
         }
     }
 

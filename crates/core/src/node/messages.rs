@@ -214,6 +214,12 @@ impl Node {
             self.site.refuse(from, Some(forward.op), 0, Refusal::StaleSession);
             return;
         }
+        // The sender may have given up, and its client gone on to write the key elsewhere. Stamped now, this command
+        // would undo that write. On this refusal a sender of any release that still waits sends the command again.
+        if self.site.peers.has_stalled_since(forward.session) && !active(Mutant::ForwardOutlivesStall) {
+            self.site.refuse(from, Some(forward.op), 0, Refusal::WrongEpoch);
+            return;
+        }
         if !self.site.peers.is_introduced(from) {
             self.site.refuse(from, Some(forward.op), 0, Refusal::NotIntroduced);
             return;

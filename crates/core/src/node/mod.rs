@@ -268,6 +268,7 @@ impl Node {
 
     fn enter(&mut self, now: Now, out: &mut Outbox) {
         std::mem::swap(out, &mut self.site.out);
+        self.notice_stall(now.time);
         self.site.enter(now);
         self.gossip.enter(now.time);
     }

@@ -65,6 +65,9 @@ impl Peer {
     }
 }
 
+/// The bits of a session token that count its issuer's stalls.
+const STALL_BITS: u64 = 0xff;
+
 /// All peers, and the session tokens that this node issues.
 #[derive(Debug)]
 pub struct Peers {
@@ -72,6 +75,8 @@ pub struct Peers {
     session: u64,
     /// The token before the current one, which is still accepted; 0 if there is none.
     session_before: u64,
+    /// How often this node has stalled. The count replaces the last byte of each token that it issues.
+    stalls: u8,
     forwards: ForwardsSeen,
     /// Where this boot's forward numbers start; they must not overlap those of another boot.
     forwards_from: u64,
@@ -89,6 +94,7 @@ impl Peers {
             forwards_from: session >> 1,
             session,
             session_before: 0,
+            stalls: 0,
             forwards: ForwardsSeen::default(),
             rotate_at: now.time.plus_ms(SESSION_ROTATION_MS),
             window_ends_at: now.time.plus_ms(CLOCK_WINDOW_MS),
@@ -227,13 +233,23 @@ impl Peers {
     /// The token that this node issues now.
     #[must_use]
     pub fn session(&self) -> u64 {
-        self.session
+        self.session & !STALL_BITS | u64::from(self.stalls)
     }
 
     /// True if a write that carries `token` was started at most two rotations ago.
     #[must_use]
     pub(crate) fn accepts(&self, token: u64) -> bool {
-        token == self.session || (token == self.session_before && token != 0)
+        let is_of = |session: u64| (token ^ session) & !STALL_BITS == 0;
+        token != 0 && (is_of(self.session) || is_of(self.session_before))
+    }
+
+    pub(crate) fn record_own_stall(&mut self) {
+        self.stalls = self.stalls.wrapping_add(1);
+    }
+
+    /// True if this node has stalled since it issued `token`.
+    pub(crate) fn has_stalled_since(&self, token: u64) -> bool {
+        token & STALL_BITS != u64::from(self.stalls)
     }
 
     /// Records a forwarded command by its number; true if it has not come before.

@@ -14,7 +14,7 @@ const CHECK_MS: u64 = 100;
 const PING_GAP_MS: u64 = CHECK_MS / 2;
 /// A peer that is silent for this long is given up, in milliseconds: long for a network, and short enough that a client
 /// goes on within half a second.
-const SILENCE_MS_MAX: u64 = 300;
+pub(crate) const SILENCE_MS_MAX: u64 = 300;
 /// Or for this many times its lowest recent latency, if that is longer: it may be far away.
 const SILENCE_FACTOR: u64 = 4;
 /// At least this many checks in a row must find nothing: if this node itself stalled, pending messages are read after

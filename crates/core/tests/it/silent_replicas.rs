@@ -117,6 +117,7 @@ fn the_only_replica_is_waited_for_although_it_says_nothing() {
     cluster.run_for_ms(1_000);
     cluster.down.clear();
     cluster.wire.extend(late);
-    cluster.deliver();
+    // The replica has stalled, so it lets the update be sent once more.
+    assert!(waited_ms(&mut cluster, asked) < 100);
     assert!(matches!(cluster.outcome(asked), Some(Outcome::Updated(..))));
 }

@@ -38,6 +38,7 @@ mod snapshots;
 mod split_bucket;
 mod splits;
 mod stale_reads;
+mod stalls;
 mod starts;
 mod tables;
 mod tombstones;
@@ -176,6 +177,7 @@ const SCENARIOS: &[(&str, Scenario)] = named![
     pacing::a_move_shares_a_narrow_disk,
     pacing::a_move_shares_a_narrow_link,
     pacing::a_node_stalls_once,
+    rebuilds::a_record_is_damaged_between_two_sources,
     rebuilds::the_only_complete_replica_is_unreadable,
     redis_port::a_database_is_first_used_on_slow_disks,
     redis_port::a_database_is_used_and_dropped,
@@ -205,6 +207,8 @@ const SCENARIOS: &[(&str, Scenario)] = named![
     splits::a_reassignment_comes_too_late,
     stale_reads::a_follower_is_cut_off,
     stale_reads::all_members_lose_power,
+    stalls::a_forward_is_given_up,
+    stalls::a_forward_is_still_awaited,
     starts::a_node_starts_with_a_wrong_clock,
     starts::a_sync_outlasts_its_process,
     starts::a_wiped_node_dies_in_its_first_moment,

@@ -77,7 +77,7 @@ pub(crate) struct LocalReplica {
     pub(super) cleared: Cleared,
     /// For each place being *rebuilt* (copied from other replicas), how many pages are not durable yet.
     pub(super) merging: BTreeMap<Place, usize>,
-    /// Places whose rebuild brought a record that could not be merged: the old state may remain in memory or on disk.
+    /// Places that must be pulled again: a record of their rebuild could not be merged, or replaced a damaged one.
     pub(super) missed: BTreeSet<Place>,
     pub(super) field_scans: FieldScans,
 }
@@ -347,7 +347,14 @@ impl LocalReplica {
                 && site.replica_states.clearing().contains(&site.routing.place_of(&key));
             let current = match &held.current {
                 Current::Known(record) => record.clone(),
-                Current::Damaged if is_obsolete || matches!(job.purpose, Purpose::Repair | Purpose::Rebuild) => None,
+                Current::Damaged if is_obsolete || job.purpose == Purpose::Repair => None,
+                Current::Damaged if job.purpose == Purpose::Rebuild => {
+                    // The record may have held what an earlier source sent, or what was written since that was read.
+                    if !active(Mutant::RebuildForgetsDamage) {
+                        self.missed.insert(site.routing.place_of(&key));
+                    }
+                    None
+                }
                 Current::Damaged if replaces_lost(job.purpose, &key, site) => {
                     site.record_lost(&key);
                     site.damage.forget(&key);

@@ -117,7 +117,7 @@ impl LocalReplica {
         self.merging.contains_key(&place)
     }
 
-    /// True if a record from a place's rebuild could not be merged since the last call.
+    /// True once if a place must be pulled again.
     pub(crate) fn take_missed(&mut self, place: Place) -> bool {
         self.missed.remove(&place)
     }

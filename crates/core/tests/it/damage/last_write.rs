@@ -121,7 +121,8 @@ fn a_rebuild_reports_a_damaged_record_that_it_replaces_only_if_too_few_sources_a
             damage(&mut cluster, replica, "0");
         }
         restart(&mut cluster, node, ReplicaState::Rebuilding);
-        cluster.run_for_ms(10_000);
+        // The rebuild reads its sources twice, with a pause in between.
+        cluster.run_for_ms(20_000);
         if damaged == 1 {
             assert_eq!(cluster.get(node, DEFAULT, "0").siblings[0].value.data, "new");
             assert_eq!(doubted(&cluster), [].into());
