@@ -60,7 +60,7 @@ impl Node {
     pub(super) fn notice_stall(&mut self, now: Time) {
         let has_rested = now >= self.site.now.time.plus_ms(SILENCE_MS_MAX);
         if has_rested && now >= self.next_deadline().plus_ms(TIMER_LATE_MS) {
-            self.site.peers.record_own_stall();
+            self.site.peers.record_own_stall(now, &mut self.site.random);
         }
     }
 

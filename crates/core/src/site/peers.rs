@@ -243,8 +243,10 @@ impl Peers {
         token != 0 && (is_of(self.session) || is_of(self.session_before))
     }
 
-    pub(crate) fn record_own_stall(&mut self) {
+    /// The messages that waited during the stall may be handled before the next tick, so old tokens end here.
+    pub(crate) fn record_own_stall(&mut self, now: Time, random: &mut Random) {
         self.stalls = self.stalls.wrapping_add(1);
+        self.rotate_if_due(now, random);
     }
 
     /// True if this node has stalled since it issued `token`.
@@ -406,16 +408,21 @@ impl Peers {
         is_near(self.clock_skew_ms(now))
     }
 
+    fn rotate_if_due(&mut self, now: Time, random: &mut Random) {
+        if now < self.rotate_at {
+            return;
+        }
+        // After a long pause both tokens are too old.
+        let paused = now >= self.rotate_at.plus_ms(SESSION_ROTATION_MS);
+        self.session_before = if paused { 0 } else { self.session };
+        self.session = random.next_u64();
+        self.forwards.rotate();
+        self.rotate_at = now.plus_ms(SESSION_ROTATION_MS);
+    }
+
     /// Rotates the session token and the clock windows when they are due.
     pub fn on_tick(&mut self, now: Now, random: &mut Random) {
-        if now.time >= self.rotate_at {
-            // After a long pause both tokens are too old.
-            let paused = now.time >= self.rotate_at.plus_ms(SESSION_ROTATION_MS);
-            self.session_before = if paused { 0 } else { self.session };
-            self.session = random.next_u64();
-            self.forwards.rotate();
-            self.rotate_at = now.time.plus_ms(SESSION_ROTATION_MS);
-        }
+        self.rotate_if_due(now.time, random);
         if now.time >= self.window_ends_at {
             let needs_old = self.needs_old_clocks(now);
             for peer in self.peers.values_mut() {

@@ -6,9 +6,10 @@ use torc_core::model::bucket::{Bucket, Conflict};
 use torc_core::model::command::{Command, Options, UpdateKey};
 use torc_core::model::keyspace::{Update, UpdateReply};
 use torc_core::model::outcome::{Certainty, Outcome};
+use torc_core::model::quorum::QuorumSize;
 use torc_core::protocol::effect::Input;
 
-use crate::cluster::{Cluster, REDIS, target};
+use crate::cluster::{Cluster, REDIS, get, put, target};
 
 /// Sets one field through a node that is not the key's primary replica.
 fn set(cluster: &mut Cluster, at: NodeId, field: &'static str) -> RequestId {
@@ -120,4 +121,45 @@ fn the_only_replica_is_waited_for_although_it_says_nothing() {
     // The replica has stalled, so it lets the update be sent once more.
     assert!(waited_ms(&mut cluster, asked) < 100);
     assert!(matches!(cluster.outcome(asked), Some(Outcome::Updated(..))));
+}
+
+/// Holds back what `send` sends to the key's first replica, and hands it over as all nodes wake from a stall. Returns
+/// whether the replica has written anything for it.
+fn is_written_after_stall(stall_ms: u64, reads_first: bool, send: impl Fn(&mut Cluster, NodeId)) -> bool {
+    let mut cluster = Cluster::new(3);
+    let replicas = cluster.preference_list(REDIS, "k").0;
+    send(&mut cluster, replicas[1]);
+    let late = cluster.hold_back(replicas[0]);
+    assert!(!late.is_empty());
+    cluster.wire.clear();
+    cluster.stand_still_for_ms(stall_ms);
+    if reads_first {
+        let read = Some(QuorumSize::One);
+        let options = Options {
+            read,
+            ..Options::default()
+        };
+        cluster.ask_now(replicas[0], &get(REDIS, "other", options));
+    }
+    for (from, to, envelope) in late {
+        cluster.step(to, Input::Message { from, envelope });
+    }
+    let name = cluster.name(REDIS, "k");
+    let is_in_flight = cluster.nodes[&replicas[0]].in_flight() > 0;
+    is_in_flight || cluster.disks[&replicas[0]].records.contains_key(&name)
+}
+
+#[test]
+fn a_forward_from_before_a_stall_does_not_run_even_if_a_cached_read_comes_first() {
+    let forward = |cluster: &mut Cluster, at| _ = set(cluster, at, "a");
+    assert!(is_written_after_stall(100, false, forward));
+    assert!(!is_written_after_stall(1_000, false, forward));
+    assert!(!is_written_after_stall(1_000, true, forward));
+}
+
+#[test]
+fn a_write_that_is_read_first_after_a_stall_of_minutes_is_dropped() {
+    let write = |cluster: &mut Cluster, at| _ = cluster.begin(at, put(REDIS, "k", "v", None, Options::default()));
+    assert!(is_written_after_stall(1_000, false, write));
+    assert!(!is_written_after_stall(180_000, false, write));
 }
