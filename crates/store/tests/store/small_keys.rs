@@ -53,7 +53,7 @@ fn page(tested: &mut Tested, number: u64, records_max: u32) -> Option<ScanPage> 
 /// How many records a scan finds, and whether it had to go past the cache.
 fn scanned(tested: &mut Tested, number: u64) -> (usize, bool) {
     let before = tested.store.stats().cache_misses;
-    let page = page(tested, number, 100).expect("the key is small");
+    let page = page(tested, number, 300).expect("the key is small");
     (page.records.len(), tested.store.stats().cache_misses > before)
 }
 
@@ -68,10 +68,11 @@ fn a_key_is_scanned_once_and_then_follows_its_commits_until_it_has_too_many_reco
     tested.run([fields(1, 0..3)]);
     assert_eq!([(); 2].map(|()| scanned(&mut tested, 1)), [(3, true), (3, false)]);
     assert_eq!([(); 2].map(|()| scanned(&mut tested, 2)), [(0, true), (0, false)]);
-    tested.run([fields(1, 2..64)]);
-    assert_eq!(scanned(&mut tested, 1), (64, false));
-    tested.run([fields(1, 64..65)]);
-    assert_eq!(page(&mut tested, 1, 100), None);
+    let add = |sort: &[u8]| commit([write(key(1).with_sort_key(sort), record(b"v"))], Durability::Buffered);
+    tested.run([fields(1, 2..255), add(&[1, 255])]);
+    assert_eq!(scanned(&mut tested, 1), (256, false));
+    tested.run([add(&[1, 255, 1])]);
+    assert!(page(&mut tested, 1, 300).is_none());
 }
 
 /// The scan does not see the commit, which has found no list to add its fields to.
