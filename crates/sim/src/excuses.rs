@@ -36,6 +36,8 @@ pub enum Excuse {
     ReadFirstDuringMove,
     /// The target of a move deletes its partial copy, which is no tombstone GC.
     TargetCopiesAgain,
+    /// A former replica goes on with its cleanup, which is no tombstone GC, although a rescue has undone the move.
+    RescueUndoesMove,
     /// A value expired between the last read of its key and the listing, so both are repeated.
     ExpiryBeforeListing,
     /// The hot-key workload waits until the nodes of a new cluster have met.

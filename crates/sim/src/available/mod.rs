@@ -138,6 +138,10 @@ impl AvailableRun {
         self.rest()?;
         self.scrub_everything()?;
         let shown = self.read_everything()?;
+        // Tombstone GC goes on at rest, and a commit of it may be under way just now.
+        if self.world.setup.tombstone_gc.is_some() && bounds::check_rest(&self.world).is_err() {
+            self.run_for(100_000)?;
+        }
         if self.world.setup.merging.is_some() {
             self.judge_rest()?;
             return self.judge_merging();

@@ -148,15 +148,14 @@ impl AvailableRun {
             return Ok(());
         }
         // A node that reads don't ask may delete its copy: it has left the partition, or restarts its transfer.
-        if is_clearing
-            && self
-                .world
-                .ring
-                .replicas(place)
-                .iter()
-                .all(|replica| replica.node != this.id)
-        {
-            if self.world.takes_writes(host, &name) {
+        // A rescue can take back a move of which the rescuer had not heard, when the cleanup has already begun. That
+        // excuses no lost write. The upper half of an epoch counts rescues.
+        let is_replica = (self.world.ring.replicas(place).iter()).any(|replica| replica.node == this.id);
+        let is_rescued = self.world.ring.cluster().epoch() >> 32 > 0;
+        if is_clearing && (!is_replica || is_rescued) {
+            if is_replica {
+                self.world.coverage.excuse(Excuse::RescueUndoesMove);
+            } else if self.world.takes_writes(host, &name) {
                 self.world.coverage.excuse(Excuse::TargetCopiesAgain);
             }
             if let Some(key) = self.history.key_of(&name) {
