@@ -12,6 +12,7 @@ use crate::base::id::NodeId;
 use crate::base::time::{Hlc, Wall};
 use crate::model::causality::{ClientContext, Dot, Record, Value};
 use crate::model::keyspace::{KeyKind, KeyView, UpdateReply};
+use crate::model::quorum::Tally;
 
 /// A command's result.
 #[derive(Clone, PartialEq, Debug)]
@@ -78,6 +79,17 @@ pub struct Answered {
     pub n: u8,
     /// Whether fallbacks counted.
     pub sloppy: bool,
+}
+
+impl Answered {
+    #[must_use]
+    pub(crate) fn of(tally: &Tally) -> Self {
+        Self {
+            answered: tally.answered(),
+            n: tally.n(),
+            sloppy: tally.is_sloppy(),
+        }
+    }
 }
 
 /// One visible version.
@@ -223,6 +235,15 @@ impl Failure {
             certainty: Certainty::NotApplied,
         }
     }
+
+    /// A failure after which the write may yet appear.
+    #[must_use]
+    pub(crate) fn unknown(cause: Cause) -> Self {
+        Self {
+            cause,
+            certainty: Certainty::Unknown,
+        }
+    }
 }
 
 /// The causes of failures. Frontends give each its error code and message.
@@ -299,4 +320,16 @@ pub enum Cause {
     },
     /// This node can't serve: its clock is off, its store is out of service.
     Unavailable(String),
+}
+
+impl Cause {
+    /// The deadline has come before the tally's quorum.
+    #[must_use]
+    pub(crate) fn deadline(tally: &Tally) -> Self {
+        Self::Deadline {
+            needed: tally.needed(),
+            answered: tally.answered(),
+            n: tally.n(),
+        }
+    }
 }

@@ -253,6 +253,12 @@ impl Tally {
         }
     }
 
+    /// A tally of a read: what `size` asks of the replicas that serve reads.
+    #[must_use]
+    pub(crate) fn of_read(replicas: &[Replica], size: QuorumSize, local: DcId) -> Self {
+        Self::new(replicas, size.need_or_all(replicas, local))
+    }
+
     /// A tally of a write: what `size` asks of the replicas that serve reads and, during a change, of the other side
     /// too.
     #[must_use]
@@ -377,6 +383,12 @@ impl Tally {
             .chain(others)
             .filter(|replica| replica.1 == Answer::Waiting);
         waiting.map(|replica| replica.0.node)
+    }
+
+    /// True if `node` has neither answered nor failed.
+    #[must_use]
+    pub(crate) fn awaits(&self, node: NodeId) -> bool {
+        self.waiting().any(|waiting| waiting == node)
     }
 
     /// True if `node` was counted.

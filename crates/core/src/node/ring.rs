@@ -97,8 +97,11 @@ impl Node {
         let Some((target, options)) = write else {
             return (command.bucket()).is_some_and(|bucket| self.ring().has_lone_replica(bucket));
         };
-        let need = validate::plan(target, &self.site).and_then(|plan| plan.write_need(options, &self.site));
-        need.is_ok_and(|need| need.count() == 1)
+        validate::plan(target, &self.site).is_ok_and(|plan| {
+            let w = options.write.unwrap_or(plan.bucket.w);
+            let need = w.need(&plan.replicas, self.site.routing.own_dc());
+            need.is_ok_and(|need| need.count() == 1)
+        })
     }
 
     /// Ends a starting node's doubt about its ring once all peers have accepted this disk or the time is up, unless a

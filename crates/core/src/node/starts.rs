@@ -42,12 +42,10 @@ impl Node {
             RunsAt::Here | RunsAt::Fallback => None,
         };
         let operation = match forward_to {
-            Some(plan) => {
-                Forwarding::start(meta, command, &plan, &mut self.site).map(|begun| Operation::Forward(Box::new(begun)))
-            }
+            Some(plan) => Ok(Forwarding::start(meta, command, &plan, &mut self.site).map(Operation::Forward)),
             None => Operation::start(meta, command, runs_at, &mut self.site),
         };
-        self.keep_operation(meta.id, operation, deadline);
+        self.keep_or_refuse(meta, operation);
     }
 
     /// Begins the round of a get or a view that its comparison has not settled.
@@ -56,7 +54,16 @@ impl Node {
             return;
         };
         let view = View::start(meta, command, is_disputed, &mut self.site);
-        self.keep_operation(meta.id, view.map(Operation::View), deadline);
+        self.keep_or_refuse(meta, view.map(|view| view.map(Operation::View)));
+    }
+
+    #[inline]
+    fn keep_or_refuse(&mut self, meta: Meta, started: Result<Option<Operation>, Failure>) {
+        let operation = started.unwrap_or_else(|failure| {
+            self.site.finish(meta.origin, Outcome::Failed(failure));
+            None
+        });
+        self.keep_operation(meta.id, operation, meta.deadline);
     }
 
     /// `None` if there are too many operations, which `origin` is told.

@@ -337,7 +337,8 @@ fn a_replica_that_is_too_busy_for_a_summary_is_asked_for_its_records() {
     cluster.deliver();
     let outcome = cluster.outcome(id);
     assert!(outcome.is_none(), "a summary was made: {outcome:?}");
-    cluster.run_for_ms(100);
+    // If the silent replica is asked first, the busy one counts as slow by the time that it is needed.
+    cluster.run_for_ms(400);
     let outcome = cluster.outcome(id);
     assert!(
         matches!(&outcome, Some(Outcome::Keys(page)) if page.counted == 50),

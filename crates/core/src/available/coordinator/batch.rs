@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 
-use crate::available::coordinator::lifecycle::{Meta, OperationProgress};
+use crate::available::coordinator::lifecycle::{Meta, OperationProgress, Started};
 use crate::available::coordinator::validate;
 use crate::base::id::BucketId;
 use crate::base::limits::GATHER_BYTES_MAX;
@@ -63,25 +63,20 @@ pub(crate) struct Batching {
 
 impl Batching {
     /// Starts the first items.
-    pub(crate) fn start(meta: Meta, command: command::CommandBatch, site: &mut Site) -> Option<Self> {
-        if command
-            .commands
-            .iter()
-            .any(|item| matches!(item, Command::Batch(_) | Command::Clear(_)))
-        {
-            let cause = Cause::BadRequest("a batch holds gets, puts and deletes, no batches".into());
-            return validate::fail(meta, Failure::refused(cause), site);
+    pub(crate) fn start(meta: Meta, command: command::CommandBatch, site: &mut Site) -> Started<Self> {
+        let is_batch = |item: &Command| matches!(item, Command::Batch(_) | Command::Clear(_));
+        if command.commands.iter().any(is_batch) {
+            return Err(validate::bad_request(
+                "a batch holds gets, puts and deletes, no batches",
+            ));
         }
-        Self::run(meta, command.commands, Kind::Commands, site)
+        Ok(Self::run(meta, command.commands, Kind::Commands, site))
     }
 
     /// Clears every partition of a bucket.
-    pub(crate) fn start_clear(meta: Meta, command: command::Clear, site: &mut Site) -> Option<Self> {
-        let checked = validate::bucket(command.bucket, site)
-            .and_then(|bucket| validate::lww_only(&bucket, "clearing a whole bucket"));
-        if let Err(failure) = checked {
-            return validate::fail(meta, failure, site);
-        }
+    pub(crate) fn start_clear(meta: Meta, command: command::Clear, site: &mut Site) -> Started<Self> {
+        let bucket = validate::bucket(command.bucket, site)?;
+        validate::lww_only(&bucket, "clearing a whole bucket")?;
         let puts = site.routing.partitions().all().map(|partition| {
             let key = Bytes::copy_from_slice(&partition.0.to_be_bytes());
             Command::Put(Put {
@@ -96,17 +91,13 @@ impl Batching {
                 options: command.options,
             })
         });
-        Self::run(meta, puts.collect(), Kind::Clear, site)
+        Ok(Self::run(meta, puts.collect(), Kind::Clear, site))
     }
 
     /// Imports records of several partitions.
-    pub(crate) fn start_import(meta: Meta, parts: Vec<command::Import>, site: &mut Site) -> Option<Self> {
-        Self::run(
-            meta,
-            parts.into_iter().map(Command::Import).collect(),
-            Kind::Import,
-            site,
-        )
+    pub(crate) fn start_import(meta: Meta, parts: Vec<command::Import>, site: &mut Site) -> Option<Box<Self>> {
+        let commands = parts.into_iter().map(Command::Import).collect();
+        Self::run(meta, commands, Kind::Import, site)
     }
 
     /// Handles a finished item or the deadline.
@@ -128,15 +119,10 @@ impl Batching {
         if is_late {
             self.give_up_waiting();
         }
-        // Every item that has begun has the batch's deadline and answers by itself; the batch only gathers.
-        if self.left == 0 {
-            self.finish(site)
-        } else {
-            OperationProgress::Continue
-        }
+        self.finish_if_done(site)
     }
 
-    fn run(meta: Meta, commands: Vec<Command>, kind: Kind, site: &mut Site) -> Option<Self> {
+    fn run(meta: Meta, commands: Vec<Command>, kind: Kind, site: &mut Site) -> Option<Box<Self>> {
         let count = commands.len();
         let mut last_on_key: FastMap<(BucketId, Bytes), usize> = FastMap::default();
         let mut next_on_key = vec![None; count];
@@ -150,7 +136,7 @@ impl Batching {
         }
         let may_write = commands.iter().map(Command::may_write).collect();
         let waiting = commands.into_iter().map(Some).collect();
-        let mut batch = Self {
+        let mut batch = Box::new(Self {
             meta,
             waiting,
             next_on_key,
@@ -162,17 +148,13 @@ impl Batching {
             share: None,
             no_more_reads: None,
             kind,
-        };
+        });
         let at_once = if kind == Kind::Clear { CLEARS_MAX } else { ITEMS_MAX };
         for _ in 0..at_once {
             let Some(index) = batch.later.pop_front() else { break };
             batch.begin(index, site);
         }
-        if batch.left == 0 {
-            batch.finish(site);
-            return None;
-        }
-        Some(batch)
+        batch.finish_if_done(site).keep(batch)
     }
 
     fn begin(&mut self, index: usize, site: &mut Site) {
@@ -244,14 +226,17 @@ impl Batching {
         }
     }
 
-    fn finish(&mut self, site: &mut Site) -> OperationProgress {
+    /// Every item that has begun has the batch's deadline and answers by itself; the batch only gathers.
+    fn finish_if_done(&mut self, site: &mut Site) -> OperationProgress {
+        if self.left > 0 {
+            return OperationProgress::Continue;
+        }
         let outcomes: Vec<Outcome> = std::mem::take(&mut self.outcomes).into_iter().flatten().collect();
         let outcome = match self.kind {
             Kind::Commands => Outcome::Batch(outcomes),
             Kind::Clear | Kind::Import => joint_outcome(outcomes),
         };
-        site.finish(self.meta.origin, outcome);
-        OperationProgress::Done
+        self.meta.finish(outcome, site)
     }
 }
 
@@ -275,15 +260,7 @@ fn joint_outcome(outcomes: Vec<Outcome>) -> Outcome {
                 least = if fewer { Some(written.answered) } else { least };
             }
             // A peer ran something other than a put, or nothing: the effect is unknown.
-            Outcome::Found(_)
-            | Outcome::View(..)
-            | Outcome::Updated(..)
-            | Outcome::Listed(_)
-            | Outcome::Keys(_)
-            | Outcome::Batch(_)
-            | Outcome::Replies(..)
-            | Outcome::Parts(_)
-            | Outcome::Inspected(_) => {
+            _ => {
                 certainty = Certainty::Unknown;
                 let cause = Cause::Unavailable("a peer answered a put with something else".into());
                 failed = failed.or(Some(Failure { cause, certainty }));

@@ -49,8 +49,8 @@ impl CountingFields {
 
     pub(crate) fn on(&mut self, event: Event, site: &mut Site) -> OperationProgress {
         match self.round.on(event, site) {
-            Agreement::Pending => return OperationProgress::Continue,
-            Agreement::Failed(cause) => site.finish(self.meta.origin, Outcome::Failed(Failure::refused(cause))),
+            Agreement::Pending => OperationProgress::Continue,
+            Agreement::Failed(cause) => self.meta.fail(Failure::refused(cause), site),
             Agreement::Reached(merged, fields) if let Some(length) = self.length(&merged, fields, site) => {
                 let page = KeysPage {
                     items: Vec::new(),
@@ -59,7 +59,7 @@ impl CountingFields {
                     next_hash: Some(0),
                     answered: self.round.answered(),
                 };
-                site.finish(self.meta.origin, Outcome::Keys(Box::new(page)));
+                self.meta.finish(Outcome::Keys(Box::new(page)), site)
             }
             Agreement::Reached(..) | Agreement::Missed | Agreement::TimedOut => {
                 let view = ViewKey {
@@ -67,9 +67,9 @@ impl CountingFields {
                     ..self.command.clone()
                 };
                 site.begin(self.meta.origin, Command::View(view), self.meta.deadline);
+                OperationProgress::Done
             }
         }
-        OperationProgress::Done
     }
 
     fn length(&self, merged: &Merged, fields: u32, site: &Site) -> Option<u32> {

@@ -9,12 +9,13 @@ use smallvec::SmallVec;
 
 use crate::available::coordinator::lifecycle::Meta;
 use crate::available::coordinator::merged::Merged;
+use crate::available::coordinator::replica_choice::{Breadth, reachable, take_spares};
 use crate::base::id::NodeId;
 use crate::base::limits::{PAGE_BYTES_MAX, RECORD_BYTES_EXPECTED, SHORT_ANSWER_BYTES_MAX, SUMMARY_RECORDS_MAX};
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::{Hlc, Time};
 use crate::model::outcome::{Answered, Cause};
-use crate::model::quorum::{QuorumSize, Replicas, Tally, Verdict};
+use crate::model::quorum::{QuorumSize, Replica, Replicas, Tally, Verdict};
 use crate::model::read::ReadWant;
 use crate::model::storage::Range;
 use crate::model::summary::{Detail, Summary};
@@ -51,10 +52,12 @@ pub(crate) struct DigestRound {
     attempt: Attempt,
     asked_at: Time,
     deadline: Time,
+    /// What is asked of the replicas other than the lister.
     want: ReadWant,
+    counts_fields: bool,
     lister: NodeId,
     /// Reachable replicas that have not been asked.
-    spares: SmallVec<[NodeId; 3]>,
+    spares: SmallVec<[NodeId; 4]>,
     /// The lister's answer, once it has come.
     listed: Option<(ReadAnswer, Summary)>,
     /// Digests that wait to be compared with the lister's.
@@ -79,10 +82,8 @@ impl DigestRound {
         detail: Detail,
         site: &mut Site,
     ) -> Option<Self> {
-        let mut tally = Tally::new(replicas, r.need_or_all(replicas, site.routing.own_dc()));
-        for replica in replicas.iter().filter(|replica| !site.is_reachable(replica.node)) {
-            tally.fail(replica.node);
-        }
+        let mut tally = Tally::of_read(replicas, r, site.routing.own_dc());
+        let mut asked = reachable(replicas, &mut tally, site);
         if tally.verdict() != Verdict::Pending {
             return None;
         }
@@ -92,40 +93,49 @@ impl DigestRound {
         } else {
             None
         };
-        let mut others = ranked(replicas, range, detail, site);
-        let lister = (!others.is_empty()).then(|| others.remove(0))?;
-        let mut spares = SmallVec::new();
-        if site.now.time >= site.summaries_late_until {
-            spares = take_spares(&mut others, &tally);
-        }
+        let is_late = site.now.time < site.summaries_late_until;
+        let breadth = if is_late { Breadth::All } else { Breadth::Quorum };
+        let counts_fields = detail == Detail::Fields;
+        // All counts of fields go to the same peer, so that no other has to keep them.
+        let turn = if counts_fields {
+            site.id.0 as usize
+        } else {
+            site.read_rotation()
+        };
+        let spares = take_spares(&mut asked, &tally, breadth, turn, site).nodes;
+        let lister = choose_lister(&asked, range, site)?;
+        let others = asked.iter().map(|replica| replica.node).filter(|node| *node != lister);
         if !spares.is_empty() {
             site.looks.insert(site.now.time.plus_ms(SPARES_AFTER_MS), meta.id);
         }
+        let bytes_max = if counts_fields {
+            SHORT_ANSWER_BYTES_MAX
+        } else {
+            PAGE_BYTES_MAX
+        };
         let want = |detail| ReadWant::Range {
             range: range.clone(),
             records_max,
-            bytes_max: if detail == Detail::Fields {
-                SHORT_ANSWER_BYTES_MAX
-            } else {
-                PAGE_BYTES_MAX
-            } as u32,
+            bytes_max: bytes_max as u32,
             above: Hlc::ZERO,
             summary: Some(detail),
         };
         let of_lister = want(detail);
-        let of_others = want(detail_of_others(detail));
+        // A count of fields has a digest of its own kind.
+        let of_others = want(if counts_fields { detail } else { Detail::Nothing });
         let attempt = Attempt {
             op: meta.id,
             number: site.next_attempt(),
             epoch: site.routing.epoch_of(&of_lister),
         };
         site.ask_reads(&[lister], attempt, &of_lister);
-        site.ask_reads(&others, attempt, &of_others);
+        site.ask_reads(&SmallVec::<[_; 3]>::from_iter(others), attempt, &of_others);
         Some(Self {
             attempt,
             asked_at: site.now.time,
             deadline: meta.deadline,
-            want: of_lister,
+            want: of_others,
+            counts_fields,
             lister,
             spares,
             listed: None,
@@ -145,27 +155,13 @@ impl DigestRound {
             Event::Refused(_, attempt, _) if attempt != 0 && attempt != own => {}
             Event::Refused(_, _, Refusal::WrongEpoch) => return Agreement::Missed,
             // A busy replica refuses summaries sooner than records, so it might still answer a record-by-record read.
-            Event::Refused(node, _, Refusal::Busy) if self.is_awaited(node) => {
+            Event::Refused(node, _, Refusal::Busy) if self.heard.awaits(node) => {
                 self.heard.count(node);
                 self.agreed.fail(node);
             }
             Event::Refused(node, ..) | Event::PeerDown(node) => self.on_failed(node),
-            Event::Deadline => {
-                let needed = self.agreed.needed();
-                let answered = self.agreed.answered();
-                let n = self.agreed.n();
-                return Agreement::Failed(Cause::Deadline { needed, answered, n });
-            }
-            Event::Read(..)
-            | Event::Check
-            | Event::Wrote(..)
-            | Event::Changed(_)
-            | Event::Forwarded(..)
-            | Event::Compared(_)
-            | Event::CompareReply(..)
-            | Event::LockGranted
-            | Event::Coalesced(_)
-            | Event::Child(..) => {}
+            Event::Deadline => return Agreement::Failed(Cause::deadline(&self.agreed)),
+            _ => {}
         }
         self.agreement(site)
     }
@@ -173,19 +169,11 @@ impl DigestRound {
     /// The replicas that agree.
     #[must_use]
     pub(crate) fn answered(&self) -> Answered {
-        Answered {
-            answered: self.agreed.answered(),
-            n: self.agreed.n(),
-            sloppy: false,
-        }
-    }
-
-    fn is_awaited(&self, node: NodeId) -> bool {
-        self.heard.waiting().any(|waiting| waiting == node)
+        Answered::of(&self.agreed)
     }
 
     fn on_answer(&mut self, from: NodeId, answer: ReadAnswer) {
-        if !self.is_awaited(from) {
+        if !self.heard.awaits(from) {
             return;
         }
         let is_rebuilding = answer.rebuilding && !active(Mutant::RebuildingCounts);
@@ -193,22 +181,15 @@ impl DigestRound {
             return self.on_failed(from);
         }
         self.heard.count(from);
-        let counts_fields = matches!(
-            self.want,
-            ReadWant::Range {
-                summary: Some(Detail::Fields),
-                ..
-            }
-        );
         // Only a peer with a bug counts more keys than a page has.
-        let is_possible = |summary: &&Summary| counts_fields || summary.counted <= SUMMARY_RECORDS_MAX;
+        let is_possible = |summary: &&Summary| self.counts_fields || summary.counted <= SUMMARY_RECORDS_MAX;
         // A replica that has not counted a key's fields yet would still answer a read of them.
         let Some(&summary) = answer.summary.as_deref().filter(is_possible) else {
             return self.agreed.fail(from);
         };
         self.digests.push((from, summary.digest));
         // Each replica sends a whole count of fields, so a silent lister need not be waited for.
-        if counts_fields && self.listed.is_none() {
+        if self.counts_fields && self.listed.is_none() {
             self.lister = from;
         }
         if from == self.lister {
@@ -225,14 +206,14 @@ impl DigestRound {
     }
 
     fn on_failed(&mut self, node: NodeId) {
-        if self.is_awaited(node) {
+        if self.heard.awaits(node) {
             self.heard.fail(node);
             self.agreed.fail(node);
         }
     }
 
     fn agreement(&mut self, site: &mut Site) -> Agreement {
-        let has_no_lister = self.listed.is_none() && !self.is_awaited(self.lister);
+        let has_no_lister = self.listed.is_none() && !self.heard.awaits(self.lister);
         if has_no_lister || site.routing.epoch_of(&self.want) != self.attempt.epoch {
             return Agreement::Missed;
         }
@@ -262,65 +243,21 @@ impl DigestRound {
         if self.spares.is_empty() || active(Mutant::SummarySparesUnasked) {
             return;
         }
-        let mut without_spares = self.agreed.clone();
-        self.spares.iter().for_each(|spare| without_spares.fail(*spare));
         if site.now.time >= self.asked_at.plus_ms(SPARES_AFTER_MS) {
             site.summaries_late_until = site.now.time.plus_ms(ALL_ASKED_MS);
-        } else if without_spares.verdict() != Verdict::Unreachable {
+        } else if self.agreed.verdict_without(&self.spares) != Verdict::Unreachable {
             return;
         }
-        let mut want = self.want.clone();
-        if let ReadWant::Range { summary, .. } = &mut want {
-            *summary = summary.map(detail_of_others);
-        }
-        site.ask_reads(&std::mem::take(&mut self.spares), self.attempt, &want);
+        site.ask_reads(&std::mem::take(&mut self.spares), self.attempt, &self.want);
     }
 }
 
-/// What is asked of the replicas other than the lister. A count of fields has a digest of its own kind.
-fn detail_of_others(of_lister: Detail) -> Detail {
-    match of_lister {
-        Detail::Fields => Detail::Fields,
-        Detail::Nothing | Detail::Keys | Detail::Count(_) => Detail::Nothing,
-    }
-}
-
-/// The reachable replicas, the best to ask first. That is this node if it is fit, since its keys then cross no link,
-/// and otherwise a near replica that is not slow.
-fn ranked(replicas: &Replicas, range: &Range, detail: Detail, site: &mut Site) -> SmallVec<[NodeId; 3]> {
-    let mut ranked: SmallVec<[_; 3]> = SmallVec::new();
-    for (rank, replica) in replicas.iter().enumerate() {
-        if !site.is_reachable(replica.node) {
-            continue;
-        }
+/// The lister is this node if it is fit, since its keys then cross no link, and otherwise a near replica.
+fn choose_lister(asked: &[Replica], range: &Range, site: &Site) -> Option<NodeId> {
+    let is_fit = || !site.health.slow && site.replica_states.are_complete(range, site.routing.partitions());
+    let cost_of = |replica: &&Replica| {
         let is_own = replica.node == site.id;
-        let is_unfit =
-            is_own && (site.health.slow || !site.replica_states.are_complete(range, site.routing.partitions()));
-        let is_slow = !is_own && site.circuits.standing(replica.node, site.now.time).is_avoided;
-        let is_far = replica.dc != site.routing.own_dc();
-        // All counts of fields go to the same peer, and so share bundles.
-        let rank = if detail == Detail::Fields {
-            replica.node.0.wrapping_sub(site.id.0)
-        } else {
-            rank as u32
-        };
-        ranked.push((is_unfit, is_slow, is_far, !is_own, rank, replica.node));
-    }
-    ranked.sort_unstable();
-    ranked.into_iter().map(|(.., node)| node).collect()
-}
-
-/// Takes out the worst of some ranked replicas, as many as the quorum can do without.
-fn take_spares(ranked: &mut SmallVec<[NodeId; 3]>, tally: &Tally) -> SmallVec<[NodeId; 3]> {
-    let mut spares = SmallVec::new();
-    let mut rest = tally.clone();
-    for at in (0..ranked.len()).rev() {
-        let mut without = rest.clone();
-        without.fail(ranked[at]);
-        if without.verdict() != Verdict::Unreachable {
-            spares.push(ranked.remove(at));
-            rest = without;
-        }
-    }
-    spares
+        (is_own && !is_fit(), replica.dc != site.routing.own_dc(), !is_own)
+    };
+    asked.iter().min_by_key(cost_of).map(|replica| replica.node)
 }

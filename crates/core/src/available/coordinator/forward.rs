@@ -59,7 +59,7 @@ pub(crate) struct Forwarding {
 
 impl Forwarding {
     /// Sends the command to the best reachable replica other than this node.
-    pub(crate) fn start(meta: Meta, mut command: Command, plan: &CheckedTarget, site: &mut Site) -> Option<Self> {
+    pub(crate) fn start(meta: Meta, mut command: Command, plan: &CheckedTarget, site: &mut Site) -> Option<Box<Self>> {
         fix_expiry(&mut command, site);
         fix_quorums(&mut command, site);
         let replicas = &plan.replicas;
@@ -72,29 +72,29 @@ impl Forwarding {
         } else {
             SmallVec::new()
         };
-        let epoch = replicas.epoch;
-        let needed = needed(&command, plan, site);
-        let n = replicas.len() as u8;
         let refusal = full_disk::refusal_to_stamp(site);
         let is_replica = replicas.iter().any(|replica| replica.node == site.id);
         let own_refusal = (is_replica && !can_stamp_promptly(&command, site)).then_some(refusal);
-        let may_run_here = is_replica && is_merely_slow(&command, site);
-        let mut op = Self {
+        let w = command
+            .write()
+            .and_then(|(_, options)| options.write)
+            .unwrap_or(plan.bucket.w);
+        let mut op = Box::new(Self {
+            may_run_here: is_replica && is_merely_slow(&command, site),
             meta,
             command,
             candidates,
             fallbacks: fallbacks.iter().rev().map(|fallback| fallback.node).collect(),
             asks_fallback: false,
             wait: None,
-            n,
-            epoch,
+            n: replicas.len() as u8,
+            epoch: replicas.epoch,
             other_ring: OtherRing::default(),
-            needed,
+            needed: w.need_or_all(replicas, site.routing.own_dc()).count(),
             may_have_run: false,
-            may_run_here,
             refusals: own_refusal.into_iter().collect(),
-        };
-        (op.send_next(site) == OperationProgress::Continue).then_some(op)
+        });
+        op.send_next(site).keep(op)
     }
 
     pub(crate) fn on(&mut self, event: Event, site: &mut Site) -> OperationProgress {
@@ -114,8 +114,7 @@ impl Forwarding {
             }
             Event::Forwarded(from, Outcome::Failed(failure)) if from == at && self.may_have_run => {
                 // This replica speaks only for itself: the outcome at the previous one is unknown.
-                let certainty = Certainty::Unknown;
-                self.end(Failure { certainty, ..failure }, site)
+                self.meta.fail(Failure::unknown(failure.cause), site)
             }
             // This fallback can't take the write; the next one may.
             Event::Forwarded(from, Outcome::Failed(failure))
@@ -125,8 +124,7 @@ impl Forwarding {
             }
             Event::Forwarded(from, outcome) if from == at => {
                 wait.end(site);
-                site.finish(self.meta.origin, outcome);
-                OperationProgress::Done
+                self.meta.finish(outcome, site)
             }
             // The replica has restarted, or a duplicate came late: an earlier delivery may have run.
             Event::Refused(from, _, Refusal::StaleSession) if from == at => self.on_lost(site),
@@ -134,7 +132,7 @@ impl Forwarding {
             Event::Refused(from, _, Refusal::WrongEpoch) if from == at && !self.may_have_run => {
                 wait.end(site);
                 if let Some(cause) = never_comes(from, site) {
-                    return self.end(Failure::refused(cause), site);
+                    return self.meta.fail(Failure::refused(cause), site);
                 }
                 self.other_ring.record(from, self.meta, site);
                 self.plan_anew(site)
@@ -158,26 +156,9 @@ impl Forwarding {
                     answered: 0,
                     n: self.n,
                 };
-                self.end(
-                    Failure {
-                        cause,
-                        certainty: Certainty::Unknown,
-                    },
-                    site,
-                )
+                self.meta.fail(Failure::unknown(cause), site)
             }
-            Event::Forwarded(..)
-            | Event::Refused(..)
-            | Event::PeerDown(_)
-            | Event::Read(..)
-            | Event::Wrote(..)
-            | Event::Changed(_)
-            | Event::Compared(_)
-            | Event::CompareReply(..)
-            | Event::LockGranted
-            | Event::Coalesced(_)
-            | Event::Check
-            | Event::Child(..) => OperationProgress::Continue,
+            _ => OperationProgress::Continue,
         }
     }
 
@@ -187,18 +168,21 @@ impl Forwarding {
 
     /// Plans again once this node or the replica learns of a ring change, or after a while.
     fn plan_anew(&mut self, site: &mut Site) -> OperationProgress {
-        let epoch = plan_of(&self.command, site).map_or(self.epoch, |plan| plan.replicas.epoch);
-        if epoch == self.epoch && self.other_ring.take_due(site).is_empty() {
+        if self.newest_epoch(site) == self.epoch && self.other_ring.take_due(site).is_empty() {
             return OperationProgress::Continue;
         }
         site.begin(self.meta.origin, self.command.clone(), self.meta.deadline);
         OperationProgress::Done
     }
 
+    fn newest_epoch(&self, site: &Site) -> Epoch {
+        plan_of(&self.command, site).map_or(self.epoch, |plan| plan.replicas.epoch)
+    }
+
     /// Handles a lost forward: whether the replica ran it is unknown.
     fn on_lost(&mut self, site: &mut Site) -> OperationProgress {
         self.may_have_run = true;
-        if self.can_retry() {
+        if matches!(&self.command, Command::Put(put) if is_idempotent(put.request.as_ref())) {
             self.send_next(site)
         } else {
             self.fail_silent(site)
@@ -236,7 +220,7 @@ impl Forwarding {
         let forward = message::Forward {
             op: self.meta.id,
             epoch: if active(Mutant::EpochOfNode) {
-                plan_of(&self.command, site).map_or(self.epoch, |plan| plan.replicas.epoch)
+                self.newest_epoch(site)
             } else {
                 self.epoch
             },
@@ -270,10 +254,6 @@ impl Forwarding {
         !self.refusals.is_empty() && self.refusals.iter().all(|&refusal| refusal == Refusal::DiskFull)
     }
 
-    fn can_retry(&self) -> bool {
-        matches!(&self.command, Command::Put(put) if is_idempotent(put.request.as_ref()))
-    }
-
     /// Fails the command after every replica has refused it without effect.
     fn fail_refused(&mut self, site: &mut Site) -> OperationProgress {
         let cause = if self.is_full() {
@@ -283,33 +263,21 @@ impl Forwarding {
         } else if self.refusals.contains(&Refusal::CannotStamp) {
             Cause::Unavailable("no replica of the key can stamp writes now: see /v1/status of each".into())
         } else {
-            Cause::NotEnoughReplicas {
-                needed: self.needed,
-                answered: 0,
-                n: self.n,
-            }
+            self.not_enough()
         };
-        self.end(Failure::refused(cause), site)
+        self.meta.fail(Failure::refused(cause), site)
     }
 
     fn fail_silent(&mut self, site: &mut Site) -> OperationProgress {
-        let cause = Cause::NotEnoughReplicas {
+        self.meta.fail(Failure::unknown(self.not_enough()), site)
+    }
+
+    fn not_enough(&self) -> Cause {
+        Cause::NotEnoughReplicas {
             needed: self.needed,
             answered: 0,
             n: self.n,
-        };
-        self.end(
-            Failure {
-                cause,
-                certainty: Certainty::Unknown,
-            },
-            site,
-        )
-    }
-
-    fn end(&mut self, failure: Failure, site: &mut Site) -> OperationProgress {
-        validate::fail::<()>(self.meta, failure, site);
-        OperationProgress::Done
+        }
     }
 }
 
@@ -321,10 +289,7 @@ pub(crate) fn plan_of(command: &Command, site: &Site) -> Result<CheckedTarget, F
     if let Command::Put(put) = command {
         return put_checks::plan_of(put, site);
     }
-    let Some((target, _)) = command.write() else {
-        let cause = Cause::BadRequest("only writes are forwarded".into());
-        return Err(Failure::refused(cause));
-    };
+    let (target, _) = (command.write()).ok_or_else(|| validate::bad_request("only writes are forwarded"))?;
     validate::plan(target, site)
 }
 
@@ -350,14 +315,6 @@ fn is_for_others(failure: &Failure) -> bool {
             failure.cause,
             Cause::Busy { .. } | Cause::DiskFull | Cause::Unavailable(_)
         )
-}
-
-/// How many answers the write waits for.
-fn needed(command: &Command, plan: &CheckedTarget, site: &Site) -> u8 {
-    let need = command
-        .write()
-        .and_then(|(_, options)| plan.write_need(options, site).ok());
-    need.map_or(1, |need| need.count())
 }
 
 /// Pins local quorums to this node's data centre, wherever the command runs.

@@ -11,9 +11,6 @@ use crate::model::command::{Put, PutAction, PutContext, Ttl};
 /// live ends later on a retry but counts as the same. The command's expiry must already be fixed.
 #[must_use]
 pub(crate) fn body_hash(command: &Put) -> u64 {
-    if command.request.is_none() {
-        return 0;
-    }
     let mut bytes = Vec::new();
     match &command.action {
         PutAction::Value(value, ttl) => {

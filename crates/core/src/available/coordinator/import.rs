@@ -9,10 +9,10 @@
 
 use std::sync::Arc;
 
-use crate::available::coordinator::lifecycle::{Meta, OperationProgress};
+use crate::available::coordinator::lifecycle::{Meta, OperationProgress, Started};
 use crate::available::coordinator::merged::Merged;
-use crate::available::coordinator::read_round::{ReadRound, RoundState};
-use crate::available::coordinator::replicate::{Replication, ReplicationState, StampedBy};
+use crate::available::coordinator::read_round::{ReadRound, RoundState, Sources};
+use crate::available::coordinator::replicate::{Replication, ReplicationState, StampedBy, Write};
 use crate::available::coordinator::validate::{self, CheckedTarget};
 use crate::base::limits::{
     CLOCK_AHEAD_MS_MAX, CONTEXT_ENTRIES_MAX, CONTEXT_TOKEN_CHARS_MAX, FIELDS_BYTES_MAX, IMPORT_BYTES_MAX,
@@ -21,7 +21,7 @@ use crate::base::limits::{
 use crate::base::time::{Hlc, Wall};
 use crate::model::bucket::{Bucket, Conflict};
 use crate::model::causality::{ClientContext, Expiry, LwwRecord, Payload, Record, SiblingsRecord, token};
-use crate::model::command;
+use crate::model::command::{self, Options};
 use crate::model::key::RecordKey;
 use crate::model::outcome::{Cause, Failure, Outcome, Written};
 use crate::model::quorum::QuorumSize;
@@ -91,11 +91,7 @@ pub(crate) fn parts_of(command: command::Import, site: &Site) -> Result<Vec<comm
 
 impl Importing {
     /// Checks the records of one of [`parts_of`], and reads first what is there.
-    pub(crate) fn start(meta: Meta, command: command::Import, site: &mut Site) -> Option<Self> {
-        Self::begin(meta, command, site).unwrap_or_else(|failure| validate::fail(meta, failure, site))
-    }
-
-    fn begin(meta: Meta, command: command::Import, site: &mut Site) -> Result<Option<Self>, Failure> {
+    pub(crate) fn start(meta: Meta, command: command::Import, site: &mut Site) -> Started<Self> {
         let options = command.options;
         let plan = validate::plan(&command.records[0].0, site)?;
         let mut records = Records::with_capacity(command.records.len());
@@ -104,61 +100,62 @@ impl Importing {
             let key = site.record_key(&plan.bucket, &target.key, &target.sort);
             records.push((key, Arc::new(record)));
         }
-        plan.write_need(&options, site)?;
-        let size = plan.write_size(&options);
-        validate::writable(&plan, size, true, site)?;
+        let size = plan.write_size(
+            &Options {
+                strict: true,
+                ..options
+            },
+            site,
+        )?;
         let stage = if plan.bucket.is_hidden {
             Stage::Spreading(replication(meta, &plan, size, &records, site))
         } else {
             let read_size = plan.read_size(&options, site)?;
             let want = ReadWant::records(names_of(&records));
-            let mut round = ReadRound::start(meta, &plan.replicas, read_size, want, false, site);
+            let mut round = ReadRound::start(Sources::all(false), meta, &plan.replicas, read_size, want, site);
             if records.len() > 1 {
                 round.bytes_max = FIELDS_BYTES_MAX;
             }
             Stage::Reading(Box::new(round))
         };
-        let mut import = Self {
+        let mut import = Box::new(Self {
             meta,
             plan,
             size,
             records,
             stage,
-        };
-        let state = match &mut import.stage {
-            Stage::Reading(round) => round.state(site),
-            Stage::Spreading(_) => RoundState::Pending,
-        };
-        Ok((import.on_read(state, site) == OperationProgress::Continue).then_some(import))
+        });
+        // The quorum may be out of reach from the start.
+        Ok(import.on(Event::Check, site).keep(import))
     }
 
     pub(crate) fn on(&mut self, event: Event, site: &mut Site) -> OperationProgress {
         match &mut self.stage {
-            Stage::Reading(round) => {
-                let state = round.on(event, site);
-                self.on_read(state, site)
-            }
+            Stage::Reading(round) => match round.on(event, site) {
+                RoundState::Pending => OperationProgress::Continue,
+                RoundState::Failed(cause) => self.meta.fail(Failure::refused(cause), site),
+                RoundState::Ready => {
+                    let merged = round.merged();
+                    self.write(&merged, site)
+                }
+            },
             Stage::Spreading(replication) => {
-                let state = replication.on(event, site);
-                self.on_spread(state, site)
+                let mut state = replication.on(event, site);
+                if state == ReplicationState::Outdated {
+                    // Use a read's attempt number, so that this is not taken for a client's put.
+                    state = replication.restart(site.next_attempt(), site);
+                }
+                let lacks_space = replication.lacks_space();
+                self.on_spread(state, lacks_space, site)
             }
         }
     }
 
-    fn on_read(&mut self, state: RoundState, site: &mut Site) -> OperationProgress {
-        let Stage::Reading(round) = &self.stage else {
-            return OperationProgress::Continue;
-        };
-        let merged = match state {
-            RoundState::Pending => return OperationProgress::Continue,
-            RoundState::Failed(cause) => return self.finish(Outcome::Failed(Failure::refused(cause)), site),
-            RoundState::Ready => round.merged(),
-        };
-        if let Err(failure) = self.reconcile(&merged, site) {
-            return self.finish(Outcome::Failed(failure), site);
+    fn write(&mut self, merged: &Merged, site: &mut Site) -> OperationProgress {
+        if let Err(failure) = self.reconcile(merged, site) {
+            return self.meta.fail(failure, site);
         }
-        let replication = replication(self.meta, &self.plan, self.size, &self.records, site);
-        self.stage = Stage::Spreading(replication);
+        self.stage = Stage::Spreading(replication(self.meta, &self.plan, self.size, &self.records, site));
         OperationProgress::Continue
     }
 
@@ -191,50 +188,22 @@ impl Importing {
         Ok(())
     }
 
-    fn on_spread(&mut self, state: ReplicationState, site: &mut Site) -> OperationProgress {
-        if state == ReplicationState::Outdated {
-            return self.spread_again(site);
-        }
-        let Stage::Spreading(replication) = &self.stage else {
-            return OperationProgress::Continue;
-        };
-        let outcome = match state {
-            ReplicationState::Pending | ReplicationState::Superseded(_) | ReplicationState::Outdated => {
-                return OperationProgress::Continue;
-            }
-            ReplicationState::Reached => Outcome::Written(Written {
-                context: match &*self.records[0].1 {
+    fn on_spread(&self, state: ReplicationState, lacks_space: bool, site: &mut Site) -> OperationProgress {
+        match state {
+            ReplicationState::Reached(answered) => {
+                let context = match &*self.records[0].1 {
                     Record::Siblings(record) => ClientContext::Dots(record.context().clone()),
                     Record::Lww(record) => ClientContext::Clock(record.highest()),
-                },
-                answered: replication.answered(),
-            }),
-            // A restore waits for missing replicas, but must not wait for space: its own buckets have taken that.
-            ReplicationState::Failed(failure) if self.plan.bucket.is_hidden && replication.lacks_space() => {
-                Outcome::Failed(Failure {
-                    cause: Cause::DiskFull,
-                    ..failure
-                })
+                };
+                self.meta.finish(Outcome::Written(Written { context, answered }), site)
             }
-            ReplicationState::Failed(failure) => Outcome::Failed(failure),
-        };
-        self.finish(outcome, site)
-    }
-
-    fn spread_again(&mut self, site: &mut Site) -> OperationProgress {
-        // Use a read's attempt number, so that this is not taken for a client's put.
-        let attempt = site.next_attempt();
-        if let Stage::Spreading(replication) = &mut self.stage {
-            *replication = replication.again(attempt, site);
-            let state = replication.state();
-            return self.on_spread(state, site);
+            // A restore waits for missing replicas, but must not wait for space: its own buckets have taken that.
+            ReplicationState::Failed(_) if self.plan.bucket.is_hidden && lacks_space => {
+                self.meta.fail(Failure::unknown(Cause::DiskFull), site)
+            }
+            ReplicationState::Failed(cause) => self.meta.fail(Failure::unknown(cause), site),
+            _ => OperationProgress::Continue,
         }
-        OperationProgress::Continue
-    }
-
-    fn finish(&mut self, outcome: Outcome, site: &mut Site) -> OperationProgress {
-        site.finish(self.meta.origin, outcome);
-        OperationProgress::Done
     }
 }
 
@@ -313,12 +282,15 @@ fn stamped_anew(brought: &LwwRecord, floor: Hlc, site: &mut Site) -> LwwRecord {
 
 /// Sends the records to every reachable replica, this node included.
 fn replication(meta: Meta, plan: &CheckedTarget, size: QuorumSize, records: &Records, site: &mut Site) -> Replication {
-    let space = Space::of_write(records.iter().all(|entry| entry.1.is_tombstone()));
-    let records = records.clone();
-    let stamped_by = StampedBy::Replica { strict: true };
-    let mut replication = Replication::start(meta, ATTEMPT, &plan.replicas, size, stamped_by, space, records, site);
+    let write = Write {
+        meta,
+        size,
+        space: Space::of_write(records.iter().all(|entry| entry.1.is_tombstone())),
+        stamped_by: StampedBy::Replica { strict: true },
+    };
+    let mut replication = Replication::start(write, ATTEMPT, &plan.replicas, records.clone(), site);
     // A replica that holds something newer keeps it, as in any merge.
-    replication.yield_to_winner();
+    replication.yields = true;
     replication.ask_own(site);
     replication
 }
@@ -353,7 +325,7 @@ fn fits(bucket: &Bucket, record: &Record) -> Result<(), Failure> {
 fn check_limits(bucket: &Bucket, merged: &Record, held: Option<&Record>) -> Result<(), Failure> {
     let too_much = |what: String| {
         let text = format!("the key would {what}; write it anew where it comes from, and export it again");
-        Err(Failure::refused(Cause::BadRequest(text)))
+        Err(validate::bad_request(text))
     };
     // A record has a request record for each request id that it remembers. A sibling may have two, if two replicas
     // coordinated its request.
@@ -403,5 +375,5 @@ fn other_kind(bucket: &Bucket, is: &str, other: &str) -> Failure {
         "bucket '{}' {is}, and the record comes from a {other} bucket; import it into one of its own kind",
         bucket.name
     );
-    Failure::refused(Cause::BadRequest(text))
+    validate::bad_request(text)
 }

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use crate::available::coordinator::digest_round::{Agreement, DigestRound};
 use crate::available::coordinator::lifecycle::Meta;
 use crate::available::coordinator::merged::Merged;
-use crate::available::coordinator::read_round::{ReadRound, RoundState};
+use crate::available::coordinator::read_round::{ReadRound, RoundState, Sources};
 use crate::available::coordinator::validate;
 use crate::base::features;
 use crate::base::id::PartitionId;
@@ -18,7 +18,7 @@ use crate::base::time::Hlc;
 use crate::model::bucket::Bucket;
 use crate::model::command::{KeysWant, Options};
 use crate::model::key::RecordKey;
-use crate::model::outcome::{Answered, Cause, Failure};
+use crate::model::outcome::{Answered, Failure};
 use crate::model::quorum::{Replica, Replicas};
 use crate::model::read::ReadWant;
 use crate::model::storage::Range;
@@ -195,17 +195,14 @@ impl KeyRanges {
         // `start` may come from the peer that answered the previous page.
         let scan_end = self.want.end().map(|hash| RecordKey::range_start(bucket, hash));
         let is_in_scan = |name: &Bytes| scan_end.as_ref().is_none_or(|end| name < end);
-        let hash = if is_in_scan(&self.start) {
-            RecordKey::hash_from(bucket, &self.start)
-        } else {
-            None
+        let hash = match RecordKey::hash_from(bucket, &self.start) {
+            Some(hash) if is_in_scan(&self.start) => hash,
+            _ => return Err(validate::bad_request(NO_CURSOR)),
         };
-        let hash = hash.ok_or_else(|| Failure::refused(Cause::BadRequest(NO_CURSOR.into())))?;
         let partitions = site.routing.partitions();
         let first = partitions.of_hash(hash);
         let mut replicas = site.routing.replicas((first, bucket));
-        let r = self.options.read.unwrap_or(self.bucket.r);
-        validate::need("r", r, &replicas, site)?;
+        let r = validate::quorum("r", self.options.read.unwrap_or(self.bucket.r), &replicas, site)?;
         let after = end_of_window(first, &replicas, width, &self.bucket, site);
         let after = after.map(|partition| partitions.range((partition, bucket)).start);
         self.window_end = after.filter(is_in_scan);
@@ -215,30 +212,26 @@ impl KeyRanges {
             end: self.window_end.clone().or(scan_end),
         };
         let records_max = self.records_max.min(SUMMARY_RECORDS_MAX);
-        let detail = if width == Width::SameReplicas {
-            self.detail(site)
-        } else {
-            None
-        };
         let start = |detail| DigestRound::start(self.meta, (&replicas, r), (&range, records_max), detail, site);
-        if let Some(round) = detail.and_then(start) {
+        if let Some(round) = self.detail(width, site).and_then(start) {
             self.round = Some(Round::Digests(Box::new(round)));
             return Ok(());
         }
         let want = self.records_of(range);
         replicas.epoch = site.routing.epoch_of(&want);
-        let round = ReadRound::start(self.meta, &replicas, r, want, self.options.strict, site);
+        let round = ReadRound::start(Sources::all(self.options.strict), self.meta, &replicas, r, want, site);
         self.round = Some(Round::Merge(Box::new(round)));
         Ok(())
     }
 
     /// What to ask of the one replica that sends more than a digest; `None` if the records are needed. A strict scan
     /// may have to write them back.
-    fn detail(&self, site: &Site) -> Option<Detail> {
+    fn detail(&self, width: Width, site: &Site) -> Option<Detail> {
         let may_summarize =
             site.routing.ring().cluster().has_feature(features::UPKEEP) || active(Mutant::UpkeepAssumed);
         match self.want {
             _ if !may_summarize || self.options.strict || self.has_waited || self.records_to_merge > 0 => None,
+            _ if width == Width::OnePartition => None,
             KeysWant::Whole(_) => None,
             KeysWant::Keys(_) | KeysWant::Records(_) => Some(Detail::Keys),
             KeysWant::Count { .. } => Some(Detail::Count(site.expiry_wall())),

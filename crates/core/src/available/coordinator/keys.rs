@@ -7,19 +7,19 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::available::coordinator::key_ranges::{KeyRanges, NO_CURSOR, RangeState};
-use crate::available::coordinator::lifecycle::{Meta, OperationProgress};
+use crate::available::coordinator::lifecycle::{Meta, OperationProgress, Started};
 use crate::available::coordinator::list::weaker;
 use crate::available::coordinator::merged::Merged;
 use crate::available::coordinator::validate;
 use crate::base::id::BucketId;
-use crate::base::limits::{CURSOR_DROPPED_BITS, PAGE_BYTES_MAX, PAGE_ITEMS_MAX, SUMMARY_RECORDS_MAX};
+use crate::base::limits::{CURSOR_DROPPED_BITS, PAGE_BYTES_MAX, SUMMARY_RECORDS_MAX};
 use crate::base::time::{Hlc, Time, Wall};
 use crate::model::causality::Record;
 use crate::model::command::{self, KeysStart, KeysWant};
 use crate::model::key::{RecordKey, after_prefix};
 use crate::model::keyspace::KeyKind;
 use crate::model::keyspace::listed::{fields_cleared_at, listed_as};
-use crate::model::outcome::{Answered, Cause, Failure, KeyItem, KeysPage, Outcome};
+use crate::model::outcome::{Answered, KeyItem, KeysPage, Outcome};
 use crate::site::Site;
 use crate::site::event::Event;
 
@@ -58,36 +58,13 @@ pub(crate) struct Walking {
 
 impl Walking {
     /// Asks for the first range.
-    pub(crate) fn start(meta: Meta, command: command::Keys, site: &mut Site) -> Option<Self> {
-        let mut walk = match Self::prepare(meta, command, site) {
-            Ok(walk) => walk,
-            Err(failure) => return validate::fail(meta, failure, site),
-        };
-        let (start, records_max) = match RecordKey::from_bytes(&walk.begin) {
-            Some(name) if name.is_field() => (name.with_sort_key(&[]).to_bytes(), 1),
-            Some(_) | None => (walk.begin.clone(), walk.records_needed()),
-        };
-        let state = walk.read(start, records_max, site);
-        (walk.advance(state, site) == OperationProgress::Continue).then_some(walk)
-    }
-
-    pub(crate) fn on(&mut self, event: Event, site: &mut Site) -> OperationProgress {
-        let state = self.ranges.on(event, site);
-        self.advance(state, site)
-    }
-
-    fn prepare(meta: Meta, command: command::Keys, site: &mut Site) -> Result<Self, Failure> {
+    pub(crate) fn start(meta: Meta, command: command::Keys, site: &mut Site) -> Started<Self> {
         let bucket = validate::bucket(command.bucket, site)?;
-        let limit = command.want.limit();
-        if limit == 0 || limit > PAGE_ITEMS_MAX {
-            return Err(Failure::refused(Cause::BadRequest(format!(
-                "limit is {limit}; it can be 1 to {PAGE_ITEMS_MAX}"
-            ))));
-        }
+        validate::page_limit(command.want.limit())?;
         let begin = match command.start {
             KeysStart::Beginning => RecordKey::range_start(bucket.id, 0),
             KeysStart::At(name) if is_of_bucket(&name, bucket.id) => name,
-            KeysStart::At(_) => return Err(Failure::refused(Cause::BadRequest(NO_CURSOR.into()))),
+            KeysStart::At(_) => return Err(validate::bad_request(NO_CURSOR)),
             KeysStart::AboveHash(hash) => RecordKey::range_start(bucket.id, hash.saturating_add(1)),
         };
         let now = site.now.time;
@@ -95,7 +72,7 @@ impl Walking {
             KeysWant::Count { .. } => now.plus_ms(now.ms_until(meta.deadline) / COUNT_TIME_PARTS),
             KeysWant::Keys(_) | KeysWant::Records(_) | KeysWant::Whole(_) => Time::NEVER,
         };
-        Ok(Self {
+        let mut walk = Box::new(Self {
             meta,
             bucket: bucket.id,
             want: command.want,
@@ -113,7 +90,18 @@ impl Walking {
             bytes: 0,
             begin,
             answered: None,
-        })
+        });
+        let (start, records_max) = match RecordKey::from_bytes(&walk.begin) {
+            Some(name) if name.is_field() => (name.with_sort_key(&[]).to_bytes(), 1),
+            Some(_) | None => (walk.begin.clone(), walk.records_needed()),
+        };
+        let state = walk.read(start, records_max, site);
+        Ok(walk.advance(state, site).keep(walk))
+    }
+
+    pub(crate) fn on(&mut self, event: Event, site: &mut Site) -> OperationProgress {
+        let state = self.ranges.on(event, site);
+        self.advance(state, site)
     }
 
     fn read(&mut self, start: Bytes, records_max: u32, site: &mut Site) -> RangeState {
@@ -140,10 +128,7 @@ impl Walking {
         loop {
             let range = match state {
                 RangeState::Pending => return OperationProgress::Continue,
-                RangeState::Failed(failure) => {
-                    site.finish(self.meta.origin, Outcome::Failed(failure));
-                    return OperationProgress::Done;
-                }
+                RangeState::Failed(failure) => return self.meta.fail(failure, site),
                 RangeState::Read(range) => range,
             };
             self.answered = weaker(self.answered, range.answered);
@@ -215,11 +200,11 @@ impl Walking {
                 {
                     self.give(name, Bytes::new(), kind, Some(head));
                 }
-                let head = if name.is_field() {
-                    self.head.as_deref().and_then(Record::as_lww)
-                } else {
-                    None
-                };
+                let head = self
+                    .head
+                    .as_deref()
+                    .and_then(Record::as_lww)
+                    .filter(|_| name.is_field());
                 let record = match record.as_lww().filter(|counter| !counter.shares.is_empty()) {
                     Some(counter) => Arc::new(Record::Lww(counter.without_hidden(fields_cleared_at(head, cleared_at)))),
                     None => Arc::clone(record),
@@ -273,8 +258,7 @@ impl Walking {
             next_hash,
             answered: self.answered.unwrap_or_default(),
         };
-        site.finish(self.meta.origin, Outcome::Keys(Box::new(page)));
-        OperationProgress::Done
+        self.meta.finish(Outcome::Keys(Box::new(page)), site)
     }
 }
 

@@ -5,18 +5,18 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::available::coordinator::lifecycle::{Meta, OperationProgress};
+use crate::available::coordinator::lifecycle::{Meta, OperationProgress, Started};
 use crate::available::coordinator::merged::Merged;
-use crate::available::coordinator::read_round::{ReadRound, RoundState};
+use crate::available::coordinator::read_round::{ReadRound, RoundState, Sources};
 use crate::available::coordinator::validate::{self, CheckedTarget};
 use crate::available::coordinator::visible_values::found;
-use crate::base::limits::{PAGE_BYTES_MAX, PAGE_ITEMS_MAX, RECORD_BYTES_EXPECTED, STEP_RECORDS_MAX};
+use crate::base::limits::{PAGE_BYTES_MAX, RECORD_BYTES_EXPECTED, STEP_RECORDS_MAX};
 use crate::base::time::Hlc;
 use crate::model::causality::Record;
 use crate::model::command;
 use crate::model::key::{RecordKey, after_prefix};
 use crate::model::keyspace::listed::{field_is_visible, fields_cleared_at};
-use crate::model::outcome::{Answered, Cause, Failure, Item, Listed, Outcome};
+use crate::model::outcome::{Answered, Failure, Item, Listed, Outcome};
 use crate::model::quorum::QuorumSize;
 use crate::model::read::ReadWant;
 use crate::model::storage::Range;
@@ -31,42 +31,20 @@ pub(crate) struct Listing {
     command: command::List,
     /// The key's head, which says whether fields of a Redis hash are visible.
     head: Option<Arc<Record>>,
-    stage: Stage,
-    start: Bytes,
-    end: Option<Bytes>,
+    /// The round in flight. It reads the head if `reads_head`, and otherwise a page.
+    round: ReadRound,
+    reads_head: bool,
+    /// What is left to read.
+    rest: Range,
     items: Vec<Item>,
     bytes: usize,
     answered: Option<Answered>,
 }
 
-#[derive(Debug)]
-enum Stage {
-    Head(ReadRound),
-    Page(ReadRound),
-}
-
 impl Listing {
     /// Asks for the head where fields depend on it, else for the first page.
-    pub(crate) fn start(meta: Meta, command: command::List, site: &mut Site) -> Option<Self> {
-        match Self::prepare(meta, command, site) {
-            Ok(mut list) => {
-                let state = list.round().state(site);
-                (list.advance(state, site) == OperationProgress::Continue).then_some(list)
-            }
-            Err(failure) => validate::fail(meta, failure, site),
-        }
-    }
-
-    pub(crate) fn on(&mut self, event: Event, site: &mut Site) -> OperationProgress {
-        let state = self.round().on(event, site);
-        self.advance(state, site)
-    }
-
-    fn prepare(meta: Meta, command: command::List, site: &mut Site) -> Result<Self, Failure> {
-        if command.limit == 0 || command.limit > PAGE_ITEMS_MAX {
-            let text = format!("limit is {}; it can be 1 to {PAGE_ITEMS_MAX}", command.limit);
-            return Err(Failure::refused(Cause::BadRequest(text)));
-        }
+    pub(crate) fn start(meta: Meta, command: command::List, site: &mut Site) -> Started<Self> {
+        validate::page_limit(command.limit)?;
         let target = command::Target {
             bucket: command.bucket,
             key: command.key.clone(),
@@ -75,94 +53,81 @@ impl Listing {
         let plan = validate::plan(&target, site)?;
         let r = plan.read_size(&command.options, site)?;
         let from = command.start.clone().max(command.prefix.clone());
-        let start = plan.key.with_sort_key(&from).to_bytes();
-        let end = after_prefix(plan.key.with_sort_key(&command.prefix).as_bytes());
-        let stage = if plan.bucket.conflict.is_lww() {
-            let want = ReadWant::records(vec![plan.key.clone()]);
-            Stage::Head(ReadRound::start(meta, &plan.replicas, r, want, false, site))
-        } else {
-            let want = page(&plan, &start, &end, command.limit, true);
-            Stage::Page(ReadRound::start(
-                meta,
-                &plan.replicas,
-                r,
-                want,
-                command.options.strict,
-                site,
-            ))
+        let rest = Range {
+            bucket: command.bucket,
+            start: plan.key.with_sort_key(&from).to_bytes(),
+            end: after_prefix(plan.key.with_sort_key(&command.prefix).as_bytes()),
         };
-        let head = None;
-        let items = Vec::new();
-        let bytes = 0;
-        let answered = None;
-        Ok(Self {
+        let reads_head = plan.bucket.conflict.is_lww();
+        let want = if reads_head {
+            ReadWant::records(vec![plan.key.clone()])
+        } else {
+            page(&rest, command.limit, true)
+        };
+        let sources = Sources::all(command.options.strict && !reads_head);
+        let mut list = Box::new(Self {
+            round: ReadRound::start(sources, meta, &plan.replicas, r, want, site),
             meta,
             plan,
             r,
             command,
-            head,
-            stage,
-            start,
-            end,
-            items,
-            bytes,
-            answered,
-        })
+            head: None,
+            reads_head,
+            rest,
+            items: Vec::new(),
+            bytes: 0,
+            answered: None,
+        });
+        let state = list.round.state(site);
+        Ok(list.advance(state, site).keep(list))
     }
 
-    fn round(&mut self) -> &mut ReadRound {
-        match &mut self.stage {
-            Stage::Head(round) | Stage::Page(round) => round,
-        }
+    pub(crate) fn on(&mut self, event: Event, site: &mut Site) -> OperationProgress {
+        let state = self.round.on(event, site);
+        self.advance(state, site)
     }
 
     fn advance(&mut self, mut state: RoundState, site: &mut Site) -> OperationProgress {
         loop {
-            match state {
+            let merged = match state {
                 RoundState::Pending => return OperationProgress::Continue,
-                RoundState::Failed(cause) => {
-                    site.finish(self.meta.origin, Outcome::Failed(Failure::refused(cause)));
-                    return OperationProgress::Done;
-                }
-                RoundState::Ready => {}
-            }
-            let merged = self.round().merged();
-            match &self.stage {
-                Stage::Head(_) => self.head = merged.record(&self.plan.key).cloned(),
-                Stage::Page(round) => {
-                    round.repair(site);
-                    self.answered = weaker(self.answered, round.answered());
-                    if let Some(next) = self.add(&merged, site) {
-                        return self.finish(next, site);
-                    }
+                RoundState::Failed(cause) => return self.meta.fail(Failure::refused(cause), site),
+                RoundState::Ready => self.round.merged(),
+            };
+            let has_read_head = std::mem::take(&mut self.reads_head);
+            if has_read_head {
+                self.head = merged.record(&self.plan.key).cloned();
+            } else {
+                self.round.repair(site);
+                self.answered = weaker(self.answered, self.round.answered());
+                if let Some(next) = self.add(&merged, site) {
+                    return self.finish(next, site);
                 }
             }
-            let is_first = matches!(self.stage, Stage::Head(_));
-            let want = page(&self.plan, &self.start, &self.end, self.command.limit, is_first);
-            let strict = self.command.options.strict;
-            let mut round = ReadRound::start(self.meta, &self.plan.replicas, self.r, want, strict, site);
-            state = round.state(site);
-            self.stage = Stage::Page(round);
+            let want = page(&self.rest, self.command.limit, has_read_head);
+            let sources = Sources::all(self.command.options.strict);
+            self.round = ReadRound::start(sources, self.meta, &self.plan.replicas, self.r, want, site);
+            state = self.round.state(site);
         }
     }
 
     /// Adds a page; `Some` with the next cursor if the listing ends here.
     fn add(&mut self, merged: &Merged, site: &Site) -> Option<Option<Bytes>> {
         for (key, record) in &merged.records {
-            let full = self.items.len() >= self.command.limit as usize || self.bytes >= PAGE_BYTES_MAX;
-            if full {
+            if self.is_full() {
                 return Some(Some(key.sort_key_bytes()));
             }
             self.add_record(key, record, merged, site);
         }
-        match &merged.complete_up_to {
-            None => Some(None),
-            Some(next) => {
-                self.start = next.clone();
-                let is_full = self.items.len() >= self.command.limit as usize || self.bytes >= PAGE_BYTES_MAX;
-                is_full.then(|| Some(sort_of(next)))
-            }
-        }
+        let Some(next) = &merged.complete_up_to else {
+            return Some(None);
+        };
+        self.rest.start = next.clone();
+        self.is_full().then(|| Some(sort_of(next)))
+    }
+
+    fn is_full(&self) -> bool {
+        self.items.len() >= self.command.limit as usize || self.bytes >= PAGE_BYTES_MAX
     }
 
     fn add_record(&mut self, key: &RecordKey, record: &Arc<Record>, merged: &Merged, site: &Site) {
@@ -182,9 +147,8 @@ impl Listing {
             return;
         }
         self.bytes += record.weight();
-        let key_bytes = self.command.key.clone();
         self.items.push(Item {
-            key: key_bytes,
+            key: self.command.key.clone(),
             sort: key.sort_key_bytes(),
             found,
         });
@@ -193,22 +157,15 @@ impl Listing {
     fn finish(&mut self, next: Option<Bytes>, site: &mut Site) -> OperationProgress {
         let items = std::mem::take(&mut self.items);
         let answered = self.answered.unwrap_or_default();
-        site.finish(
-            self.meta.origin,
-            Outcome::Listed(Box::new(Listed { items, next, answered })),
-        );
-        OperationProgress::Done
+        let listed = Box::new(Listed { items, next, answered });
+        self.meta.finish(Outcome::Listed(listed), site)
     }
 }
 
-fn page(plan: &CheckedTarget, start: &Bytes, end: &Option<Bytes>, limit: u32, is_first: bool) -> ReadWant {
+fn page(rest: &Range, limit: u32, is_first: bool) -> ReadWant {
     let records_max = limit.saturating_add(1).min(STEP_RECORDS_MAX);
     ReadWant::Range {
-        range: Range {
-            bucket: plan.bucket.id,
-            start: start.clone(),
-            end: end.clone(),
-        },
+        range: rest.clone(),
         records_max,
         bytes_max: if is_first {
             records_max * RECORD_BYTES_EXPECTED as u32

@@ -42,12 +42,7 @@ impl LongAnswers {
     pub(crate) fn want(&mut self, bytes: usize, meta: Meta, site: &Site) {
         let command = match meta.origin {
             Origin::Child(batch, _) => batch,
-            Origin::Client(_)
-            | Origin::Bulk(_)
-            | Origin::Forwarder(..)
-            | Origin::CoordinatorTask(..)
-            | Origin::Part(..)
-            | Origin::Nobody => meta.id,
+            _ => meta.id,
         };
         let until = site.now.time.plus_ms(BUDGET_WAIT_MS_MAX);
         *self = Self::Awaited(bytes, until, Time(0), site.memory_budget.wait((command, meta.id)));

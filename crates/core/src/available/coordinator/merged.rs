@@ -48,7 +48,8 @@ impl Merged {
             merged.cleared.extend_from_slice(&answer.cleared);
             merged.highest = merged.highest.max(answer.highest);
             if bounds(*node) {
-                merged.complete_up_to = smaller(merged.complete_up_to, answer.complete_up_to.clone());
+                let ends = merged.complete_up_to.iter().chain(&answer.complete_up_to);
+                merged.complete_up_to = ends.min().cloned();
             }
         }
         merged.cleared.sort_unstable();
@@ -202,12 +203,4 @@ fn merge_into(mine: &mut Arc<Record>, theirs: &Arc<Record>) {
     // Kinds differ only after corruption that checksums missed: keep the first, and leave it to the bucket's own
     // checks.
     let _ = Arc::make_mut(mine).merge(theirs);
-}
-
-fn smaller(a: Option<Bytes>, b: Option<Bytes>) -> Option<Bytes> {
-    match (a, b) {
-        (Some(a), Some(b)) => Some(a.min(b)),
-        (a, None) => a,
-        (None, b) => b,
-    }
 }

@@ -4,6 +4,7 @@
 use crate::available::coordinator::lifecycle::{Meta, OperationProgress};
 use crate::base::id::NodeId;
 use crate::model::command::Command;
+use crate::model::outcome::Failure;
 use crate::site::Site;
 use crate::site::event::Event;
 use crate::site::local::RunsAt;
@@ -38,6 +39,7 @@ pub(crate) mod update_retry;
 pub(crate) mod validate;
 pub(crate) mod view;
 pub(crate) mod visible_values;
+pub(crate) mod write_round;
 
 /// One operation in flight. The variants are boxed: their sizes differ widely, and they are moved around while they
 /// start.
@@ -107,41 +109,29 @@ impl Operation {
     }
 
     /// Starts the operation of a command that runs at this node; `None` if it was over at once.
-    pub(crate) fn start(meta: Meta, command: Command, runs_at: RunsAt, site: &mut Site) -> Option<Self> {
-        match command {
-            Command::Put(command) => {
-                put::Putting::start(meta, command, runs_at, site).map(|begun| Self::Put(Box::new(begun)))
-            }
-            Command::Update(command) => {
-                update::Updating::start(meta, command, site).map(|begun| Self::Update(Box::new(begun)))
-            }
+    ///
+    /// # Errors
+    /// The command is invalid, or its quorum is out of reach.
+    pub(crate) fn start(meta: Meta, command: Command, at: RunsAt, site: &mut Site) -> Result<Option<Self>, Failure> {
+        Ok(match command {
+            Command::Put(command) => put::Putting::start(meta, command, at, site)?.map(Self::Put),
+            Command::Update(command) => update::Updating::start(meta, command, site)?.map(Self::Update),
             Command::View(ref view) if let Some(begun) = count_fields::CountingFields::start(meta, view, site) => {
                 Some(Self::CountFields(Box::new(begun)))
             }
-            Command::Get(_) | Command::View(_) => view::View::start(meta, command, false, site).map(Self::View),
-            Command::List(command) => {
-                list::Listing::start(meta, command, site).map(|begun| Self::List(Box::new(begun)))
-            }
-            Command::Keys(command) => {
-                keys::Walking::start(meta, command, site).map(|begun| Self::Keys(Box::new(begun)))
-            }
-            Command::Batch(command) => {
-                batch::Batching::start(meta, command, site).map(|begun| Self::Batch(Box::new(begun)))
-            }
-            Command::Clear(command) => {
-                batch::Batching::start_clear(meta, command, site).map(|begun| Self::Batch(Box::new(begun)))
-            }
-            Command::Inspect(command) => {
-                inspect::Inspecting::start(meta, command, site).map(|begun| Self::Inspect(Box::new(begun)))
-            }
+            Command::Get(_) | Command::View(_) => view::View::start(meta, command, false, site)?.map(Self::View),
+            Command::List(command) => list::Listing::start(meta, command, site)?.map(Self::List),
+            Command::Keys(command) => keys::Walking::start(meta, command, site)?.map(Self::Keys),
+            Command::Batch(command) => batch::Batching::start(meta, command, site)?.map(Self::Batch),
+            Command::Clear(command) => batch::Batching::start_clear(meta, command, site)?.map(Self::Batch),
+            Command::Inspect(command) => inspect::Inspecting::start(meta, command, site)?.map(Self::Inspect),
             Command::Call(_) => unreachable!("the node gives calls to their groups"),
-            Command::Import(command) => match import::parts_of(command, site) {
-                Ok(mut parts) if parts.len() == 1 => {
-                    import::Importing::start(meta, parts.remove(0), site).map(|begun| Self::Import(Box::new(begun)))
+            Command::Import(command) => match import::parts_of(command, site)? {
+                mut parts if parts.len() == 1 => {
+                    import::Importing::start(meta, parts.remove(0), site)?.map(Self::Import)
                 }
-                Ok(parts) => batch::Batching::start_import(meta, parts, site).map(|begun| Self::Batch(Box::new(begun))),
-                Err(failure) => validate::fail(meta, failure, site),
+                parts => batch::Batching::start_import(meta, parts, site).map(Self::Batch),
             },
-        }
+        })
     }
 }

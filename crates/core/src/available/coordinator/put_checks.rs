@@ -1,6 +1,7 @@
 //! What is decided before a put begins: its record, its replicas, and whether its value and context suit the bucket.
 
-use crate::available::coordinator::validate::{self, CheckedTarget};
+use crate::available::coordinator::validate::{self, CheckedTarget, bad_request};
+use crate::base::id::PartitionId;
 use crate::cluster::ring::placement_hash;
 use crate::model::bucket::{Bucket, Conflict};
 use crate::model::causality::ClientContext;
@@ -36,17 +37,12 @@ pub(crate) fn plan_of(command: &command::Put, site: &Site) -> Result<CheckedTarg
     }
     let bucket = validate::bucket(command.target.bucket, site)?;
     let Ok(number) = <[u8; 2]>::try_from(&command.target.key[..]) else {
-        return Err(Failure::refused(Cause::BadRequest(
-            "a partition is named by two bytes".into(),
-        )));
+        return Err(bad_request("a partition is named by two bytes"));
     };
-    let partition = crate::base::id::PartitionId(u16::from_be_bytes(number));
+    let partition = PartitionId(u16::from_be_bytes(number));
     let partitions = site.routing.partitions();
     if !partitions.has(partition) {
-        return Err(Failure::refused(Cause::BadRequest(format!(
-            "there is no partition {}",
-            partition.0
-        ))));
+        return Err(bad_request(format!("there is no partition {}", partition.0)));
     }
     let place = (partition, bucket.id);
     Ok(CheckedTarget {

@@ -3,7 +3,6 @@
 
 use smallvec::SmallVec;
 
-use crate::available::coordinator::lifecycle::Meta;
 use crate::base::features;
 use crate::base::id::NodeId;
 use crate::base::limits::HOLD_BACK_MS_MAX;
@@ -25,45 +24,34 @@ impl Relayed {
     /// Sends records to each other data centre with several of the replicas in `to`, and takes those out of `to`.
     pub(crate) fn send(
         to: &mut SmallVec<[NodeId; 3]>,
-        (meta, attempt): (Meta, Attempt),
-        (records, space): (&Records, Space),
+        attempt: Attempt,
+        records: &Records,
+        space: Space,
         site: &mut Site,
     ) -> Option<Box<Self>> {
         let mut through = SmallVec::new();
         let mut round_trip_us = 0;
         while let Some(receivers) = take_data_centre(to, site) {
             // A replica that has just been heard is the least likely to have stalled.
-            let relay = receivers
-                .iter()
-                .copied()
-                .max_by_key(|node| site.peers.heard_at(*node))?;
+            let relay = *receivers.iter().max_by_key(|node| site.peers.heard_at(**node))?;
             site.ask_to_relay(relay, &receivers, attempt, records.clone(), space);
-            through.extend(
-                receivers
-                    .into_iter()
-                    .filter(|node| *node != relay)
-                    .map(|node| (node, relay)),
-            );
+            let others = receivers.into_iter().filter(|node| *node != relay);
+            through.extend(others.map(|node| (node, relay)));
             round_trip_us = round_trip_us.max(site.circuits.least_us(relay).unwrap_or(0));
         }
         if through.is_empty() {
             return None;
         }
         let until = Time(site.now.time.plus_ms(HOLD_BACK_MS_MAX).0 + round_trip_us);
-        site.looks.insert(until, meta.id);
+        site.looks.insert(until, attempt.op);
         Some(Box::new(Self { through, until }))
     }
 
     /// Takes the replicas that a node which has failed or refused was to relay to. It may not have done so.
     pub(crate) fn take_behind(&mut self, relay: NodeId) -> SmallVec<[NodeId; 2]> {
-        let behind = self
-            .through
-            .iter()
-            .filter(|pair| pair.1 == relay)
-            .map(|pair| pair.0)
-            .collect();
-        self.through.retain(|pair| pair.1 != relay);
-        behind
+        let (behind, others): (SmallVec<_>, _) = self.through.drain(..).partition(|pair| pair.1 == relay);
+        self.through = others;
+        behind.iter().map(|pair| pair.0).collect()
     }
 
     /// Takes all replicas, once their relays have had time enough.

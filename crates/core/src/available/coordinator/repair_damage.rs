@@ -4,7 +4,7 @@
 //! copy, the record is reported as lost.
 
 use crate::available::coordinator::lifecycle::{Meta, OperationProgress};
-use crate::available::coordinator::read_round::ReadRound;
+use crate::available::coordinator::read_round::{ReadRound, Sources};
 use crate::model::key::RecordKey;
 use crate::model::quorum::QuorumSize;
 use crate::model::read::ReadWant;
@@ -27,7 +27,7 @@ impl Repair {
             return None;
         }
         let want = ReadWant::records(vec![key.clone()]);
-        let round = ReadRound::start(meta, &replicas, QuorumSize::All, want, false, site);
+        let round = ReadRound::start(Sources::all(false), meta, &replicas, QuorumSize::All, want, site);
         Some(Self { key, round })
     }
 

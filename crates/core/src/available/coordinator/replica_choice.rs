@@ -56,17 +56,15 @@ pub(crate) struct Confirmers {
 impl Confirmers {
     pub(crate) fn choose(replicas: Replicas, r: QuorumSize, site: &mut Site) -> Self {
         let own_dc = site.routing.own_dc();
-        let mut tally = Tally::new(&replicas, r.need_or_all(&replicas, own_dc));
-        let (mut asked, away): (SmallVec<[_; 3]>, SmallVec<[_; 3]>) = replicas
-            .iter()
-            .copied()
-            .partition(|replica| site.is_reachable(replica.node));
-        away.iter().for_each(|replica| tally.fail(replica.node));
-        let spares = take_spares(&mut asked, &tally, Breadth::Quorum, site);
+        let mut tally = Tally::of_read(&replicas, r, own_dc);
+        let mut asked = reachable(&replicas, &mut tally, site);
+        let lacks_replica = asked.len() < replicas.len();
+        let turn = site.read_rotation();
+        let spares = take_spares(&mut asked, &tally, Breadth::Quorum, turn, site);
         let others = asked.iter().map(|replica| replica.node).filter(|node| *node != site.id);
         let mut peers = SmallVec::from_iter(others);
         peers.sort_unstable();
-        let cost_of = |replica: &&Replica| (replica.dc != own_dc, rotation_of(replica.node, &asked, site));
+        let cost_of = |replica: &&Replica| (replica.dc != own_dc, rotation_of(replica.node, &asked, turn, site.id));
         let nearest = asked.iter().min_by_key(cost_of).map(|replica| replica.node);
         let is_near = |node: &NodeId| site.routing.dc_of(*node) == own_dc && !spares.slow.contains(node);
         Self {
@@ -75,18 +73,14 @@ impl Confirmers {
                 && (peers.is_empty() || site.has_feature(features::RELEASE_0_5)),
             supplier: if peers.len() == asked.len() { nearest } else { None },
             peers,
-            wait_us: if spares.nodes.is_empty() {
-                u64::MAX
-            } else {
-                spares.after_us
-            },
+            wait_us: spares.nodes.first().map_or(u64::MAX, |_| spares.after_us),
             answered: Answered {
                 answered: asked.len() as u8,
                 n: replicas.len() as u8,
                 sloppy: false,
             },
             has_near_spares: spares.nodes.iter().any(is_near),
-            lacks_replica: !away.is_empty(),
+            lacks_replica,
             avoids_slow_peer: !spares.slow.is_empty(),
             replicas,
             r,
@@ -105,14 +99,24 @@ struct Candidate {
     hedge_after_us: u64,
 }
 
-/// Takes the spares out of the reachable replicas in `ask`. This node is always asked if it is a replica.
+/// The replicas that can be asked. The others have failed in `tally`.
+pub(crate) fn reachable(replicas: &[Replica], tally: &mut Tally, site: &Site) -> SmallVec<[Replica; 3]> {
+    let is_reachable = |replica: &Replica| site.is_reachable(replica.node);
+    let (reachable, away): (_, SmallVec<[_; 3]>) = replicas.iter().copied().partition(is_reachable);
+    away.iter().for_each(|replica| tally.fail(replica.node));
+    reachable
+}
+
+/// Takes the spares out of the reachable replicas in `ask`. This node is always asked if it is a replica. `turn`
+/// decides among equally good peers.
 pub(crate) fn take_spares(
     ask: &mut SmallVec<[Replica; 3]>,
     tally: &Tally,
     breadth: Breadth,
+    turn: usize,
     site: &mut Site,
 ) -> Spares {
-    let mut candidates = candidates(ask, site);
+    let mut candidates = candidates(ask, turn, site);
     let mut spares = Spares::default();
     while let Some(worst) = candidates.pop() {
         spares.nodes.push(worst.node);
@@ -141,7 +145,7 @@ pub(crate) fn take_spares(
 }
 
 /// The peers among the replicas, the best first.
-fn candidates(replicas: &[Replica], site: &mut Site) -> SmallVec<[Candidate; 5]> {
+fn candidates(replicas: &[Replica], turn: usize, site: &mut Site) -> SmallVec<[Candidate; 5]> {
     let own = site.id;
     let mut candidates = SmallVec::<[_; 5]>::new();
     for peer in replicas.iter().filter(|replica| replica.node != own) {
@@ -150,7 +154,7 @@ fn candidates(replicas: &[Replica], site: &mut Site) -> SmallVec<[Candidate; 5]>
             is_slow: standing.is_avoided,
             is_far: peer.dc != site.routing.own_dc(),
             latency_class: (standing.p95_us / LATENCY_STEP_US + 1).ilog2(),
-            rotation: rotation_of(peer.node, replicas, site),
+            rotation: rotation_of(peer.node, replicas, turn, own),
             node: peer.node,
             hedge_after_us: standing.hedge_after_us,
         });
@@ -161,9 +165,8 @@ fn candidates(replicas: &[Replica], site: &mut Site) -> SmallVec<[Candidate; 5]>
 
 /// A peer's turn among the others, 0 for the first. It goes by their ids, because partitions order their replicas
 /// differently and the reads of a burst should choose the same peer.
-fn rotation_of(peer: NodeId, replicas: &[Replica], site: &mut Site) -> usize {
-    let own = site.id;
+fn rotation_of(peer: NodeId, replicas: &[Replica], turn: usize, own: NodeId) -> usize {
     let peers = replicas.iter().filter(|replica| replica.node != own);
     let rank = peers.clone().filter(|other| other.node < peer).count();
-    (rank + site.read_rotation()) % peers.count().max(1)
+    (rank + turn) % peers.count().max(1)
 }

@@ -3,8 +3,6 @@
 //! replica, unless the write is `strict`. After a ring change replicas refuse the records, and the coordinator plans
 //! anew.
 
-use std::sync::Arc;
-
 use smallvec::SmallVec;
 
 use crate::available::coordinator::busy_replicas::BusyReplicas;
@@ -13,18 +11,17 @@ use crate::available::coordinator::relay::Relayed;
 use crate::available::coordinator::ring_mismatch::OtherRing;
 use crate::base::id::NodeId;
 use crate::base::mutants::{Mutant, active};
-use crate::model::causality::{Record, Timestamp};
-use crate::model::key::RecordKey;
-use crate::model::outcome::{Answered, Cause, Certainty, Failure};
+use crate::model::causality::Timestamp;
+use crate::model::outcome::{Answered, Cause};
 use crate::model::quorum::{QuorumSize, Replica, Replicas, Tally, Verdict, take_fallbacks};
 use crate::model::storage::Space;
-use crate::protocol::message::{Attempt, Refusal, WriteResult};
+use crate::protocol::message::{Attempt, Records, Refusal, WriteResult};
 use crate::site::Site;
 use crate::site::event::Event;
 
 /// How often a write is sent again to a node that refuses it for an old session token. Each node rotates its token, so
 /// that it can refuse long-delayed writes.
-const SESSION_RETRIES_MAX: u8 = 3;
+const SESSION_RETRIES_MAX: usize = 3;
 
 /// Who gave the records their dots or timestamps (*stamped* them), and whether fallbacks count towards w.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -38,32 +35,39 @@ pub(crate) enum StampedBy {
     Fallback(NodeId),
 }
 
+/// What all attempts of a write have in common.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Write {
+    pub meta: Meta,
+    pub size: QuorumSize,
+    pub space: Space,
+    pub stamped_by: StampedBy,
+}
+
 #[derive(Clone, PartialEq, Debug)]
 pub(crate) enum ReplicationState {
     /// More acknowledgements are needed.
     Pending,
     /// w replicas hold the write.
-    Reached,
+    Reached(Answered),
     /// A replica holds a greater timestamp whose coordinator may not have seen this write. Stamp again above it, or a
     /// write acknowledged before this one began would win.
     Superseded(Timestamp),
     /// The ring has changed since this was planned: what was acknowledged does not count any more.
     Outdated,
     /// The quorum can't be reached; some replica may hold the write.
-    Failed(Failure),
+    Failed(Cause),
 }
 
 #[derive(Debug)]
 pub(crate) struct Replication {
-    meta: Meta,
+    write: Write,
     attempt: Attempt,
-    size: QuorumSize,
-    space: Space,
-    stamped_by: StampedBy,
-    records: Vec<(RecordKey, Arc<Record>)>,
+    /// At least one.
+    pub records: Records,
     tally: Tally,
-    /// How often each node has refused this node's session token as too old.
-    retries: SmallVec<[(NodeId, u8); 3]>,
+    /// The nodes that have refused this node's session token as too old, once for each refusal.
+    retries: SmallVec<[NodeId; 4]>,
     /// Unused fallbacks, best first.
     fallbacks: SmallVec<[Replica; 3]>,
     /// The fallbacks in use, each with the replica that it covers.
@@ -72,8 +76,8 @@ pub(crate) struct Replication {
     taken_by: SmallVec<[NodeId; 3]>,
     /// The greatest timestamp that has beaten these records without having seen them.
     superseded_by: Option<Timestamp>,
-    /// The write accepts losing to a greater timestamp, so `Superseded` is not reported.
-    yields: bool,
+    /// The write accepts losing to a greater timestamp: a replica that holds one counts like any other.
+    pub yields: bool,
     /// How many replicas have refused because their disk is full.
     full: u8,
     /// Nodes to retry, which have refused because their ring differs from this node's.
@@ -83,26 +87,11 @@ pub(crate) struct Replication {
 }
 
 impl Replication {
-    #[must_use]
-    pub(crate) fn records(&self) -> &[(RecordKey, Arc<Record>)] {
-        &self.records
-    }
-
     /// Sends the records to the other replicas. The local commit, of the record or of a hint, is already under way.
     #[must_use]
-    pub(crate) fn start(
-        meta: Meta,
-        attempt: u16,
-        replicas: &Replicas,
-        size: QuorumSize,
-        stamped_by: StampedBy,
-        space: Space,
-        records: Vec<(RecordKey, Arc<Record>)>,
-        site: &mut Site,
-    ) -> Self {
-        let op = meta.id;
+    pub(crate) fn start(write: Write, number: u16, replicas: &Replicas, records: Records, site: &mut Site) -> Self {
+        let op = write.meta.id;
         let epoch = replicas.epoch;
-        let number = attempt;
         let attempt = Attempt { op, number, epoch };
         let mut to: SmallVec<[NodeId; 3]> = SmallVec::new();
         let mut away: SmallVec<[Replica; 3]> = SmallVec::new();
@@ -113,13 +102,13 @@ impl Replication {
                 to.push(replica.node);
             }
         }
-        let mut fallbacks = match records.first() {
-            Some((key, _)) if stamped_by != (StampedBy::Replica { strict: true }) => site.fallbacks(key),
-            Some(_) | None => SmallVec::new(),
+        let mut fallbacks = match write.stamped_by {
+            StampedBy::Replica { strict: true } => SmallVec::new(),
+            _ => site.fallbacks(&records[0].0),
         };
-        let mut tally = Tally::of_write(replicas, size, site.routing.own_dc());
+        let mut tally = Tally::of_write(replicas, write.size, site.routing.own_dc());
         let mut hired = SmallVec::new();
-        if let StampedBy::Fallback(replica) = stamped_by {
+        if let StampedBy::Fallback(replica) = write.stamped_by {
             let own = fallbacks.iter().position(|fallback| fallback.node == site.id);
             if let Some(own) = own.map(|own| fallbacks.remove(own)) {
                 let dc = site.routing.dc_of(replica);
@@ -134,19 +123,16 @@ impl Replication {
         // This node stamped as a replica, and may have become a fallback since.
         fallbacks.retain(|fallback| fallback.node != site.id);
         // A fallback could not send the records again to a replica that the relay has not reached.
-        let relayed = match stamped_by {
-            StampedBy::Replica { .. } => Relayed::send(&mut to, (meta, attempt), (&records, space), site),
+        let relayed = match write.stamped_by {
+            StampedBy::Replica { .. } => Relayed::send(&mut to, attempt, &records, write.space, site),
             StampedBy::Fallback(_) => None,
         };
         if !to.is_empty() {
-            site.ask_merge(&to, Some(attempt), records.clone(), space);
+            site.ask_merge(&to, Some(attempt), records.clone(), write.space);
         }
         let mut replication = Self {
-            meta,
+            write,
             attempt,
-            size,
-            space,
-            stamped_by,
             records,
             tally,
             retries: SmallVec::new(),
@@ -180,27 +166,19 @@ impl Replication {
             // It refers to the operation's read or to an earlier write, not to this one.
             Event::Refused(_, attempt, _) if attempt != 0 && attempt != self.attempt.number => {}
             Event::Refused(from, _, Refusal::StaleSession) => self.on_stale_session(from, site),
-            Event::Refused(from, _, Refusal::WrongEpoch) => self.other_ring.record(from, self.meta, site),
+            Event::Refused(from, _, Refusal::WrongEpoch) => self.other_ring.record(from, self.write.meta, site),
             Event::Refused(from, _, Refusal::Busy) if !active(Mutant::BusyReplicaLost) => self.on_busy(from, site),
             Event::Refused(from, ..) | Event::PeerDown(from) => self.lose(from, site),
             Event::Check => {
                 let mut due = self.busy.take_due(site.now.time);
-                due.retain(|node| self.is_awaited(*node));
+                due.retain(|node| self.tally.awaits(*node));
                 if !self.is_outdated(site) {
                     due.extend(self.other_ring.take_due(site));
                 }
                 due.iter().for_each(|&node| self.send_again(node, site));
             }
-            Event::Deadline => return ReplicationState::Failed(self.deadline()),
-            Event::Wrote(..)
-            | Event::Read(..)
-            | Event::Changed(_)
-            | Event::Forwarded(..)
-            | Event::Compared(_)
-            | Event::CompareReply(..)
-            | Event::LockGranted
-            | Event::Coalesced(_)
-            | Event::Child(..) => {}
+            Event::Deadline => return ReplicationState::Failed(Cause::deadline(&self.tally)),
+            _ => {}
         }
         if !self.other_ring.is_empty() && self.is_outdated(site) && self.tally.verdict() != Verdict::Reached {
             return ReplicationState::Outdated;
@@ -216,51 +194,39 @@ impl Replication {
             Event::Check => relayed.take_due(site.now.time),
             _ => return,
         };
-        nodes.retain(|node| self.is_awaited(*node));
+        nodes.retain(|node| self.tally.awaits(*node));
         nodes.iter().for_each(|&node| self.send_again(node, site));
     }
 
     /// Sends the same records to the current replicas, this node included. No earlier acknowledgement counts: its
     /// sender may have left since and come back empty.
-    #[must_use]
-    pub(crate) fn again(&self, attempt: u16, site: &mut Site) -> Self {
-        let replicas = self.records.first().map(|(key, _)| site.routing.replicas_of(key));
-        let replicas = replicas.unwrap_or_default();
-        let mut replication = Self::start(
-            self.meta,
-            attempt,
-            &replicas,
-            self.size,
-            self.stamped_by,
-            self.space,
-            self.records.clone(),
-            site,
-        );
-        replication.yields = self.yields;
+    pub(crate) fn restart(&mut self, attempt: u16, site: &mut Site) -> ReplicationState {
+        let replicas = site.routing.replicas_of(&self.records[0].0);
+        let mut again = Self::start(self.write, attempt, &replicas, self.records.clone(), site);
+        again.yields = self.yields;
         if active(Mutant::OldAckCounts) {
-            self.taken_by.iter().for_each(|node| replication.tally.count(*node));
+            self.taken_by.iter().for_each(|node| again.tally.count(*node));
         }
-        replication.ask_own(site);
-        replication
+        again.ask_own(site);
+        *self = again;
+        self.state()
     }
 
     /// With no local commit under way, this node merges the records like any other replica, if it is one.
     pub(crate) fn ask_own(&self, site: &mut Site) {
         if self.tally.has_replica(site.id) {
-            site.ask_merge(&[site.id], Some(self.attempt), self.records.clone(), self.space);
+            site.ask_merge(&[site.id], Some(self.attempt), self.records.clone(), self.write.space);
         }
     }
 
     fn is_outdated(&self, site: &Site) -> bool {
-        let place = self.records.first().map(|record| site.routing.place_of(&record.0));
-        place.is_some_and(|place| site.routing.epoch_at(place) != self.attempt.epoch)
+        site.routing.epoch_at(site.routing.place_of(&self.records[0].0)) != self.attempt.epoch
     }
 
-    /// Accepts the greater timestamp: a replica that holds it counts like any other, since it holds something that has
-    /// replaced this write.
-    pub(crate) fn yield_to_winner(&mut self) -> ReplicationState {
-        self.yields = true;
-        self.state()
+    /// Has anti-entropy compare the partition with this replica first.
+    fn mark_dirty(&self, replica: NodeId, site: &mut Site) {
+        let (partition, bucket) = site.routing.place_of(&self.records[0].0);
+        site.dirty.push((partition, bucket, replica));
     }
 
     #[must_use]
@@ -270,55 +236,40 @@ impl Replication {
         {
             return ReplicationState::Superseded(timestamp);
         }
-        if active(Mutant::QuorumOfOne) && self.tally.answered() > 0 {
-            return ReplicationState::Reached;
-        }
+        let answered = Answered::of(&self.tally);
         match self.tally.verdict() {
+            _ if active(Mutant::QuorumOfOne) && answered.answered > 0 => ReplicationState::Reached(answered),
             Verdict::Pending => ReplicationState::Pending,
-            Verdict::Reached => ReplicationState::Reached,
-            Verdict::Unreachable => ReplicationState::Failed(self.not_enough()),
+            Verdict::Reached => ReplicationState::Reached(answered),
+            Verdict::Unreachable if self.full == answered.n => ReplicationState::Failed(Cause::DiskFull),
+            Verdict::Unreachable => ReplicationState::Failed(Cause::NotEnoughReplicas {
+                needed: self.tally.needed(),
+                answered: answered.answered,
+                n: answered.n,
+            }),
         }
-    }
-
-    /// Whose acknowledgements count so far.
-    #[must_use]
-    pub(crate) fn answered(&self) -> Answered {
-        Answered {
-            answered: self.tally.answered(),
-            n: self.tally.n(),
-            sloppy: self.tally.is_sloppy(),
-        }
-    }
-
-    fn is_awaited(&self, node: NodeId) -> bool {
-        self.tally.waiting().any(|waiting| waiting == node)
     }
 
     /// A node is too backlogged to take the records. The quorum may be reached without it, so anti-entropy is told in
     /// any case.
     fn on_busy(&mut self, node: NodeId, site: &mut Site) {
-        if !self.is_awaited(node) {
+        if !self.tally.awaits(node) {
             return;
         }
-        let is_fallback = self.tally.is_fallback(node);
-        if let Some((key, _)) = self.records.first()
-            && !is_fallback
-            && node != site.id
-        {
-            let (partition, bucket) = site.routing.place_of(key);
-            site.dirty.push((partition, bucket, node));
+        if !self.tally.is_fallback(node) && node != site.id {
+            self.mark_dirty(node, site);
             self.record_missed(node, site);
         }
         if self.busy.stays_busy(node) && !self.fallbacks.is_empty() {
             self.lose(node, site);
         } else {
-            self.busy.record(node, self.meta, site);
+            self.busy.record(node, self.write.meta, site);
         }
     }
 
     /// A replica or its fallback can't take the write: the next fallback does.
     fn lose(&mut self, node: NodeId, site: &mut Site) {
-        if !self.is_awaited(node) {
+        if !self.tally.awaits(node) {
             return;
         }
         self.tally.fail(node);
@@ -342,14 +293,18 @@ impl Replication {
         for &(next, replica) in &pairs {
             self.tally.assign_fallback(next, replica);
             self.hired.push((next.node, replica.node));
-            site.ask_to_keep(next.node, replica.node, self.attempt, self.records.clone(), self.space);
+            site.ask_to_keep(
+                next.node,
+                replica.node,
+                self.attempt,
+                self.records.clone(),
+                self.write.space,
+            );
         }
-        let Some((key, _)) = self.records.first() else { return };
         for replica in without {
             if pairs.iter().all(|pair| pair.1.node != replica.node) {
-                // No node holds a hint for that replica, so anti-entropy compares with it first when it is back.
-                let (partition, bucket) = site.routing.place_of(key);
-                site.dirty.push((partition, bucket, replica.node));
+                // No node holds a hint for that replica.
+                self.mark_dirty(replica.node, site);
             }
         }
     }
@@ -363,7 +318,7 @@ impl Replication {
 
     /// True if a fallback that has not failed covers the replica.
     fn is_kept_for(&self, replica: NodeId) -> bool {
-        let stands = |node: NodeId| self.tally.has_counted(node) || self.tally.waiting().any(|waiting| waiting == node);
+        let stands = |node: NodeId| self.tally.has_counted(node) || self.tally.awaits(node);
         self.hired.iter().any(|hired| hired.1 == replica && stands(hired.0))
     }
 
@@ -393,16 +348,8 @@ impl Replication {
 
     /// The receiver has rotated its token since we last heard of it; this operation is live, so it may send again.
     fn on_stale_session(&mut self, from: NodeId, site: &mut Site) {
-        let at = self
-            .retries
-            .iter()
-            .position(|retry| retry.0 == from)
-            .unwrap_or_else(|| {
-                self.retries.push((from, 0));
-                self.retries.len() - 1
-            });
-        self.retries[at].1 += 1;
-        if self.retries[at].1 > SESSION_RETRIES_MAX {
+        self.retries.push(from);
+        if self.retries.iter().filter(|node| **node == from).count() > SESSION_RETRIES_MAX {
             self.lose(from, site);
         } else {
             self.send_again(from, site);
@@ -412,39 +359,14 @@ impl Replication {
     fn send_again(&mut self, to: NodeId, site: &mut Site) {
         let hired = self.hired.iter().find(|hired| hired.0 == to).copied();
         if let Some((fallback, replica)) = hired {
-            site.ask_to_keep(fallback, replica, self.attempt, self.records.clone(), self.space);
+            site.ask_to_keep(fallback, replica, self.attempt, self.records.clone(), self.write.space);
         } else {
-            site.ask_merge(&[to], Some(self.attempt), self.records.clone(), self.space);
+            site.ask_merge(&[to], Some(self.attempt), self.records.clone(), self.write.space);
         }
     }
 
     /// True if so many replicas have a full disk that the others make no quorum.
     pub(crate) fn lacks_space(&self) -> bool {
         self.full > self.tally.n().saturating_sub(self.tally.needed())
-    }
-
-    fn not_enough(&self) -> Failure {
-        let needed = self.tally.needed();
-        let answered = self.tally.answered();
-        let n = self.tally.n();
-        let cause = if self.full == n {
-            Cause::DiskFull
-        } else {
-            Cause::NotEnoughReplicas { needed, answered, n }
-        };
-        Failure {
-            cause,
-            certainty: Certainty::Unknown,
-        }
-    }
-
-    fn deadline(&self) -> Failure {
-        let needed = self.tally.needed();
-        let answered = self.tally.answered();
-        let n = self.tally.n();
-        Failure {
-            cause: Cause::Deadline { needed, answered, n },
-            certainty: Certainty::Unknown,
-        }
     }
 }

@@ -14,28 +14,26 @@ use smallvec::SmallVec;
 
 use crate::available::coordinator::coalesced::{CoalescedFate, CoalescedUpdates};
 use crate::available::coordinator::fold;
-use crate::available::coordinator::lifecycle::{Meta, OperationProgress};
-use crate::available::coordinator::put::{DISK_IS_BEHIND, cannot_stamp, ring_changed};
+use crate::available::coordinator::lifecycle::{Meta, OperationProgress, Started};
 use crate::available::coordinator::read_round::{RoundState, Sources};
-use crate::available::coordinator::replicate::{Replication, ReplicationState, StampedBy};
+use crate::available::coordinator::replicate::{StampedBy, Write};
 use crate::available::coordinator::update_retry::Earlier;
 use crate::available::coordinator::validate::{self, CheckedTarget};
 use crate::available::coordinator::view::Gathering;
+use crate::available::coordinator::write_round::{WriteRound, WriteState, cannot_stamp, ring_changed};
 use crate::available::eligibility::{hand_over, has_successor};
-use crate::base::limits::RESTAMPS_MAX;
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::{Hlc, Time};
 use crate::cluster;
-use crate::model::causality::{LwwRecord, Record, Timestamp};
+use crate::model::causality::{LwwRecord, Timestamp};
 use crate::model::command::{Command, UpdateKey};
-use crate::model::key::RecordKey;
 use crate::model::keyspace::{self, Chain, NextTimestamp, Want};
-use crate::model::outcome::{Answered, Cause, Certainty, Failure, Outcome};
-use crate::model::quorum::{Need, QuorumSize, Tally};
+use crate::model::outcome::{Answered, Failure, Outcome};
+use crate::model::quorum::{QuorumSize, Tally};
 use crate::model::storage::Space;
-use crate::protocol::message::{Attempt, Refusal, WriteResult};
+use crate::protocol::message::Refusal;
 use crate::site::Site;
-use crate::site::change::{Change, Changed};
+use crate::site::change::Change;
 use crate::site::event::Event;
 use crate::site::key_locks::WaitingUpdate;
 use crate::site::local::Origin;
@@ -47,7 +45,6 @@ pub(crate) struct Updating {
     command: UpdateKey,
     plan: CheckedTarget,
     read_size: QuorumSize,
-    write_need: Need,
     /// The name of the key's lock: the prefix that all its records share.
     group: Bytes,
     want: Want,
@@ -60,7 +57,7 @@ pub(crate) struct Updating {
     stamped: Option<(Timestamp, Timestamp)>,
     /// New timestamps must be above this.
     floor: Hlc,
-    attempt: u16,
+    round: WriteRound,
     /// When the update got its turn.
     began_at: Option<Time>,
     gathered: Option<Box<Gathering>>,
@@ -73,29 +70,55 @@ enum Stage {
     /// The update waits, because another replica is about to become the primary.
     Held,
     Reading,
-    Committing,
-    Spreading(Replication),
+    Writing,
 }
 
 impl Updating {
     /// Checks, then queues for the key's lock.
-    pub(crate) fn start(meta: Meta, command: UpdateKey, site: &mut Site) -> Option<Self> {
-        match Self::prepare(meta, command, site) {
-            Ok(mut op) => {
-                let waiting = || WaitingUpdate {
-                    op: meta.id,
-                    command: op.command.clone(),
-                    deadline: meta.deadline,
-                };
-                let progress = if site.lock(&op.group, meta.id, waiting) {
-                    op.take_turn(site)
-                } else {
-                    OperationProgress::Continue
-                };
-                (progress == OperationProgress::Continue).then_some(op)
-            }
-            Err(failure) => validate::fail(meta, failure, site),
+    pub(crate) fn start(meta: Meta, command: UpdateKey, site: &mut Site) -> Started<Self> {
+        let strict = command.options.strict;
+        let plan = validate::plan(&command.target, site)?;
+        validate::update(&command.update, &plan.bucket)?;
+        let read_size = plan.read_size(&command.options, site)?;
+        let mut round = WriteRound::new(Write {
+            meta,
+            size: plan.write_size(&command.options, site)?,
+            space: Space::of_write(command.update.frees_space()),
+            stamped_by: StampedBy::Replica { strict },
+        });
+        // Increments add up whoever runs them, but would count twice if they were computed again.
+        round.needs_primary = !command.update.is_increment();
+        round.is_repeatable = !command.update.is_increment() || active(Mutant::IncrementRecomputed);
+        let reading = || Tally::of_read(&plan.replicas, read_size, site.routing.own_dc());
+        validate::reachable(&plan, reading, strict, site)?;
+        let want = keyspace::want_of(&command.update);
+        validate::one_step(&want)?;
+        let mut op = Box::new(Self {
+            group: Bytes::copy_from_slice(plan.key.group()),
+            meta,
+            command,
+            plan,
+            read_size,
+            want,
+            share: CoalescedFate::default(),
+            coalesced: CoalescedUpdates::default(),
+            earlier: Earlier::default(),
+            stamped: None,
+            floor: Hlc::ZERO,
+            round,
+            began_at: None,
+            gathered: None,
+            stage: Stage::Locking,
+        });
+        let waiting = || WaitingUpdate {
+            op: meta.id,
+            command: op.command.clone(),
+            deadline: meta.deadline,
+        };
+        if !site.lock(&op.group, meta.id, waiting) {
+            return Ok(Some(op));
         }
+        Ok(op.take_turn(site).keep(op))
     }
 
     pub(crate) fn on(&mut self, event: Event, site: &mut Site) -> OperationProgress {
@@ -107,15 +130,12 @@ impl Updating {
                     self.take_turn(site)
                 }
             }
-            (Stage::Held, Event::Deadline) => self.fail(self.deadline(), Certainty::NotApplied, site),
             (Stage::Locking, Event::Coalesced(outcome)) => self.on_carried(outcome, site),
-            (Stage::Locking, Event::Deadline) => {
-                let certainty = if site.locks.is_untouched(&self.group, self.meta.id) {
-                    Certainty::NotApplied
-                } else {
-                    Certainty::Unknown
-                };
-                self.fail(self.deadline(), certainty, site)
+            (Stage::Locking, Event::Deadline) if !site.locks.is_untouched(&self.group, self.meta.id) => {
+                self.fail(Failure::unknown(self.plan.deadline(self.round.write.size, site)), site)
+            }
+            (Stage::Locking | Stage::Held, Event::Deadline) => {
+                self.fail(Failure::refused(self.plan.deadline(self.round.write.size, site)), site)
             }
             (Stage::Locking | Stage::Held, _) => OperationProgress::Continue,
             (Stage::Reading, event) => {
@@ -125,74 +145,17 @@ impl Updating {
                 let state = gathering.on(event, &self.want, site);
                 self.on_read(state, site)
             }
-            (Stage::Committing, Event::Changed(changes)) => self.on_stamped(changes, site),
-            (Stage::Committing, Event::Wrote(from, attempt, result)) if from == site.id && attempt == self.attempt => {
-                match result {
-                    WriteResult::Done { .. } => OperationProgress::Continue,
-                    WriteResult::DiskFull => self.fail(Cause::DiskFull, Certainty::NotApplied, site),
-                    WriteResult::Failed => self.fail(unavailable(), Certainty::NotApplied, site),
-                }
-            }
-            (Stage::Committing, Event::Refused(from, attempt, Refusal::WrongEpoch))
-                if from == site.id && attempt == self.attempt =>
-            {
-                self.plan_anew(site)
-            }
-            (Stage::Committing, Event::Refused(from, attempt, Refusal::Busy))
-                if from == site.id && attempt == self.attempt =>
-            {
-                self.fail(DISK_IS_BEHIND, Certainty::NotApplied, site)
-            }
-            (Stage::Committing, Event::Deadline) => self.fail(self.deadline(), Certainty::Unknown, site),
-            (Stage::Committing, _) => OperationProgress::Continue,
-            (Stage::Spreading(replication), event) => {
-                let state = replication.on(event, site);
-                self.on_spread(state, site)
+            (Stage::Writing, event) => {
+                let state = self.round.on(event, &self.plan, site);
+                self.on_written(state, site)
             }
         }
-    }
-
-    fn prepare(meta: Meta, command: UpdateKey, site: &mut Site) -> Result<Self, Failure> {
-        let plan = validate::plan(&command.target, site)?;
-        validate::update(&command.update, &plan.bucket)?;
-        let read_size = plan.read_size(&command.options, site)?;
-        let write_need = plan.write_need(&command.options, site)?;
-        validate::writable(&plan, plan.write_size(&command.options), command.options.strict, site)?;
-        let reading = || {
-            Tally::new(
-                &plan.replicas,
-                read_size.need_or_all(&plan.replicas, site.routing.own_dc()),
-            )
-        };
-        validate::reachable(&plan, reading, command.options.strict, site)?;
-        let want = keyspace::want_of(&command.update);
-        validate::one_step(&want)?;
-        let group = Bytes::copy_from_slice(plan.key.group());
-        Ok(Self {
-            meta,
-            command,
-            plan,
-            read_size,
-            write_need,
-            group,
-            want,
-            share: CoalescedFate::default(),
-            coalesced: CoalescedUpdates::default(),
-            earlier: Earlier::default(),
-            stamped: None,
-            floor: Hlc::ZERO,
-            attempt: 0,
-            began_at: None,
-            gathered: None,
-            stage: Stage::Locking,
-        })
     }
 
     /// The lock's holder coalesced this update with its own; `None`: it could not run it, and did nothing.
     fn on_carried(&mut self, outcome: Option<Outcome>, site: &mut Site) -> OperationProgress {
         if let Some(outcome) = outcome {
-            site.finish(self.meta.origin, outcome);
-            return OperationProgress::Done;
+            return self.meta.finish(outcome, site);
         }
         let command = Command::Update(self.command.clone());
         if self.is_outdated(site) || site.routing.is_changing() {
@@ -202,7 +165,7 @@ impl Updating {
         if hand_over(self.meta.origin, command, self.meta.deadline, site) {
             return OperationProgress::Done;
         }
-        self.fail(cannot_stamp(site), Certainty::NotApplied, site)
+        self.fail(Failure::refused(cannot_stamp(site)), site)
     }
 
     fn is_outdated(&self, site: &Site) -> bool {
@@ -212,7 +175,7 @@ impl Updating {
     /// The ring has changed and another replica may run the key's updates by now, so earlier reads are discarded.
     fn plan_anew(&mut self, site: &mut Site) -> OperationProgress {
         if self.share.is_tried || self.coalesced.are_tried() {
-            return self.fail(ring_changed(), Certainty::Unknown, site);
+            return self.fail(Failure::unknown(ring_changed()), site);
         }
         // The coalesced updates may have been planned on the new ring already.
         self.coalesced.put_back(&self.group, site);
@@ -297,7 +260,7 @@ impl Updating {
                 if self.coalesced.leave_behind() && site.now.time < self.meta.deadline {
                     return self.read(site);
                 }
-                self.fail(cause, Certainty::NotApplied, site)
+                self.fail(Failure::refused(cause), site)
             }
             RoundState::Ready => {
                 if let Some(gathering) = &mut self.gathered
@@ -343,7 +306,8 @@ impl Updating {
         if let Cow::Owned(before) = self.earlier.taken_back(&gathering.gathered) {
             gathering.gathered = before;
         }
-        let mut timestamps = Timestamps::above(floor, site);
+        let stamped = None;
+        let mut timestamps = Timestamps { site, floor, stamped };
         let mut chain = Chain {
             head: &self.plan.key,
             gathered: &mut gathering.gathered,
@@ -378,52 +342,13 @@ impl Updating {
         let changes = written.chain(standing).collect();
         drop(found);
         self.gathered = Some(gathering);
-        self.stage = Stage::Committing;
-        self.attempt += 1;
-        let space = Space::of_write(self.command.update.frees_space());
+        self.stage = Stage::Writing;
         if active(Mutant::ReadOfOldRing) {
             self.plan.replicas = site.routing.replicas_of(&self.plan.key);
         }
-        let attempt = Attempt {
-            op: self.meta.id,
-            number: self.attempt,
-            epoch: self.plan.replicas.epoch,
-        };
-        site.ask_change(attempt, changes, space, self.meta.deadline);
+        let attempt = self.round.begin(&self.plan);
+        site.ask_change(attempt, changes, self.round.write.space, self.meta.deadline);
         OperationProgress::Continue
-    }
-
-    fn on_stamped(&mut self, changes: Vec<(RecordKey, Changed)>, site: &mut Site) -> OperationProgress {
-        let mut records: Vec<(RecordKey, Arc<Record>)> = Vec::with_capacity(changes.len());
-        for (key, changed) in changes {
-            match changed {
-                Changed::New { record, .. }
-                | Changed::Unchanged {
-                    record: Some(record), ..
-                } => {
-                    records.push((key, record));
-                }
-                Changed::Unchanged { record: None, .. } | Changed::Removed => {}
-                Changed::Refused(failure) => return self.fail(failure.cause, Certainty::Unknown, site),
-                // `Passed` concerns only puts with a request id, so an update never gets it.
-                Changed::Passed(_) | Changed::NotHere => return self.hand_over(site),
-            }
-        }
-        let replication = Replication::start(
-            self.meta,
-            self.attempt,
-            &self.plan.replicas,
-            self.plan.write_size(&self.command.options),
-            StampedBy::Replica {
-                strict: self.command.options.strict,
-            },
-            Space::of_write(self.command.update.frees_space()),
-            records,
-            site,
-        );
-        let state = replication.state();
-        self.stage = Stage::Spreading(replication);
-        self.on_spread(state, site)
     }
 
     /// The local record is unreadable or the clock is unhealthy. Another replica takes over, unless an earlier attempt
@@ -441,56 +366,27 @@ impl Updating {
                 return self.read(site);
             }
         }
-        self.fail(cannot_stamp(site), Certainty::NotApplied, site)
+        self.fail(Failure::refused(cannot_stamp(site)), site)
     }
 
-    fn on_spread(&mut self, state: ReplicationState, site: &mut Site) -> OperationProgress {
-        let Stage::Spreading(replication) = &mut self.stage else {
-            return OperationProgress::Continue;
-        };
-        let answered = replication.answered();
-        let is_repeatable = !self.command.update.is_increment() || active(Mutant::IncrementRecomputed);
+    fn on_written(&mut self, state: WriteState, site: &mut Site) -> OperationProgress {
         match state {
-            ReplicationState::Pending => OperationProgress::Continue,
-            ReplicationState::Reached => self.answer(answered, site),
+            WriteState::Pending => OperationProgress::Continue,
+            WriteState::Reached(answered) => self.answer(answered, site),
             // A write that the quorum read missed has a greater timestamp: recompute on top of it.
-            ReplicationState::Superseded(timestamp) if is_repeatable && self.attempt <= RESTAMPS_MAX => {
-                self.floor = self.floor.max(timestamp.hlc);
-                site.stats.restamps += 1;
+            WriteState::Superseded(winner) => {
+                self.floor = self.floor.max(winner);
                 let read = self.gathered.as_ref().map_or(&[][..], |gathering| &gathering.records);
-                self.earlier.add(self.stamped, read, replication.records());
+                self.earlier.add(self.stamped, read, self.round.records());
                 self.share.try_again();
                 self.coalesced.try_again();
                 self.read(site)
             }
-            ReplicationState::Superseded(_) => {
-                let state = replication.yield_to_winner();
-                self.on_spread(state, site)
-            }
-            ReplicationState::Outdated if self.may_advance(site) || active(Mutant::ReadOfOldRing) => {
-                self.spread_again(site)
-            }
-            ReplicationState::Outdated => self.fail(ring_changed(), Certainty::Unknown, site),
-            ReplicationState::Failed(failure) => self.fail(failure.cause, failure.certainty, site),
+            WriteState::WrongRing => self.plan_anew(site),
+            // `Passed` concerns only puts with a request id, so an update never gets it.
+            WriteState::Passed(_) | WriteState::NotHere => self.hand_over(site),
+            WriteState::Failed(failure) => self.fail(failure, site),
         }
-    }
-
-    /// True if the primary replica is the same since this was planned: then no other node has run an update of the key
-    /// because of the ring. Increments add up whoever runs them.
-    fn may_advance(&self, site: &Site) -> bool {
-        let part = site.routing.part(site.routing.place_of(&self.plan.key));
-        let is_same_primary = part.is_some_and(|part| part.first_since <= self.plan.replicas.epoch.0);
-        self.attempt <= RESTAMPS_MAX && (is_same_primary || self.command.update.is_increment())
-    }
-
-    fn spread_again(&mut self, site: &mut Site) -> OperationProgress {
-        let Stage::Spreading(replication) = &mut self.stage else {
-            return OperationProgress::Continue;
-        };
-        self.attempt += 1;
-        *replication = replication.again(self.attempt, site);
-        let state = replication.state();
-        self.on_spread(state, site)
     }
 
     fn answer(&mut self, answered: Answered, site: &mut Site) -> OperationProgress {
@@ -501,8 +397,8 @@ impl Updating {
         self.end(&Ok(answered), site)
     }
 
-    fn fail(&mut self, cause: Cause, certainty: Certainty, site: &mut Site) -> OperationProgress {
-        self.end(&Err(Failure { cause, certainty }), site)
+    fn fail(&mut self, failure: Failure, site: &mut Site) -> OperationProgress {
+        self.end(&Err(failure), site)
     }
 
     fn end(&mut self, fate: &Result<Answered, Failure>, site: &mut Site) -> OperationProgress {
@@ -510,10 +406,6 @@ impl Updating {
         site.finish(self.meta.origin, self.share.outcome(fate));
         self.coalesced.tell(fate, site);
         OperationProgress::Done
-    }
-
-    fn deadline(&self) -> Cause {
-        self.plan.deadline(self.write_need.count())
     }
 }
 
@@ -523,16 +415,6 @@ struct Timestamps<'a> {
     floor: Hlc,
     /// The first and last timestamps used.
     stamped: Option<(Timestamp, Timestamp)>,
-}
-
-impl<'a> Timestamps<'a> {
-    fn above(floor: Hlc, site: &'a mut Site) -> Self {
-        Self {
-            site,
-            floor,
-            stamped: None,
-        }
-    }
 }
 
 impl NextTimestamp for Timestamps<'_> {
@@ -545,8 +427,4 @@ impl NextTimestamp for Timestamps<'_> {
         self.stamped.get_or_insert((timestamp, timestamp)).1 = timestamp;
         timestamp
     }
-}
-
-fn unavailable() -> Cause {
-    Cause::Unavailable("this node's store is out of service".into())
 }

@@ -4,16 +4,16 @@ use std::sync::Arc;
 
 use smallvec::SmallVec;
 
-use crate::available::coordinator::lifecycle::Meta;
-use crate::base::id::BucketId;
-use crate::base::limits::{CONTENT_TYPE_BYTES_MAX, PARTITION_KEY_BYTES_MAX, STEP_RECORDS_MAX};
+use crate::base::id::{BucketId, OpId};
+use crate::base::limits::{CONTENT_TYPE_BYTES_MAX, PAGE_ITEMS_MAX, PARTITION_KEY_BYTES_MAX, STEP_RECORDS_MAX};
 use crate::model::bucket::{Bucket, Conflict, Mode};
 use crate::model::causality::Value;
 use crate::model::command::{Options, Target};
 use crate::model::key::{RecordKey, sort_key_bytes_max};
 use crate::model::keyspace::{Update, Want};
-use crate::model::outcome::{Cause, Failure, Outcome};
-use crate::model::quorum::{Need, QuorumSize, QuorumTooLarge, Replica, Replicas, Tally, Verdict, take_fallbacks};
+use crate::model::outcome::{Cause, Failure};
+use crate::model::quorum::{QuorumSize, QuorumTooLarge, Replica, Replicas, Tally, Verdict, take_fallbacks};
+use crate::protocol::message::Attempt;
 use crate::site::Site;
 
 /// A checked target: its bucket, its name, its replicas.
@@ -26,14 +26,17 @@ pub(crate) struct CheckedTarget {
 }
 
 impl CheckedTarget {
-    /// The failure of a command whose time is up before any of the `needed` replicas has answered.
+    /// The failure of a command whose time is up before any replica has answered.
     #[must_use]
-    pub(crate) fn deadline(&self, needed: u8) -> Cause {
-        Cause::Deadline {
-            needed,
-            answered: 0,
-            n: self.replicas.len() as u8,
-        }
+    pub(crate) fn deadline(&self, size: QuorumSize, site: &Site) -> Cause {
+        Cause::deadline(&Tally::of_read(&self.replicas, size, site.routing.own_dc()))
+    }
+
+    /// A request to these replicas.
+    #[must_use]
+    pub(crate) fn attempt(&self, op: OpId, number: u16) -> Attempt {
+        let epoch = self.replicas.epoch;
+        Attempt { op, number, epoch }
     }
 
     /// The request's or the bucket's r.
@@ -41,22 +44,18 @@ impl CheckedTarget {
     /// # Errors
     /// `BadRequest` if r can never be met.
     pub(crate) fn read_size(&self, options: &Options, site: &Site) -> Result<QuorumSize, Failure> {
-        let size = options.read.unwrap_or(self.bucket.r);
-        need("r", size, &self.replicas, site).map(|_| size)
+        quorum("r", options.read.unwrap_or(self.bucket.r), &self.replicas, site)
     }
 
-    /// What the request's or the bucket's w asks of the replicas.
+    /// The request's or the bucket's w. A write whose quorum is out of reach is refused before anything is sent.
     ///
     /// # Errors
-    /// `BadRequest` if w can never be met.
-    pub(crate) fn write_need(&self, options: &Options, site: &Site) -> Result<Need, Failure> {
-        need("w", self.write_size(options), &self.replicas, site)
-    }
-
-    /// The request's or the bucket's w.
-    #[must_use]
-    pub(crate) fn write_size(&self, options: &Options) -> QuorumSize {
-        options.write.unwrap_or(self.bucket.w)
+    /// `BadRequest` if w can never be met, or `NotEnoughReplicas`.
+    pub(crate) fn write_size(&self, options: &Options, site: &Site) -> Result<QuorumSize, Failure> {
+        let size = quorum("w", options.write.unwrap_or(self.bucket.w), &self.replicas, site)?;
+        let tally = || Tally::of_write(&self.replicas, size, site.routing.own_dc());
+        reachable(self, tally, options.strict, site)?;
+        Ok(size)
     }
 }
 
@@ -84,9 +83,7 @@ pub(crate) fn plan(target: &Target, site: &Site) -> Result<CheckedTarget, Failur
     let bucket = bucket(target.bucket, site)?;
     key_fits(&target.key, PARTITION_KEY_BYTES_MAX)?;
     if target.key.is_empty() {
-        return Err(Failure::refused(Cause::BadRequest(
-            "the key is empty; a key has 1 to 2,048 bytes".into(),
-        )));
+        return Err(bad_request("the key is empty; a key has 1 to 2,048 bytes"));
     }
     key_fits(&target.sort, sort_key_bytes_max(&target.sort))?;
     let key = site.record_key(&bucket, &target.key, &target.sort);
@@ -94,37 +91,23 @@ pub(crate) fn plan(target: &Target, site: &Site) -> Result<CheckedTarget, Failur
     Ok(CheckedTarget { bucket, key, replicas })
 }
 
-/// What a quorum asks of these replicas.
+/// Checks a quorum against these replicas. `name` names it in the error.
 ///
 /// # Errors
 /// `BadRequest` if it can never be met.
-pub(crate) fn need(name: &str, size: QuorumSize, replicas: &[Replica], site: &Site) -> Result<Need, Failure> {
-    size.need(replicas, site.routing.own_dc())
-        .map_err(|QuorumTooLarge { asked, n }| {
-            let place = if size.is_local() {
-                " in the data centre that was asked"
-            } else {
-                ""
-            };
-            let text = format!(
-                "{name}={} asks for {asked} answers, but the bucket has {n} copies{place}",
-                size.as_text()
-            );
-            Failure::refused(Cause::BadRequest(text))
-        })
-}
-
-/// Refuses at once a write with a quorum that can't be reached: nothing is sent.
-///
-/// # Errors
-/// `NotEnoughReplicas`.
-pub(crate) fn writable(plan: &CheckedTarget, size: QuorumSize, strict: bool, site: &Site) -> Result<(), Failure> {
-    reachable(
-        plan,
-        || Tally::of_write(&plan.replicas, size, site.routing.own_dc()),
-        strict,
-        site,
-    )
+pub(crate) fn quorum(name: &str, size: QuorumSize, replicas: &[Replica], site: &Site) -> Result<QuorumSize, Failure> {
+    let Err(QuorumTooLarge { asked, n }) = size.need(replicas, site.routing.own_dc()) else {
+        return Ok(size);
+    };
+    let place = if size.is_local() {
+        " in the data centre that was asked"
+    } else {
+        ""
+    };
+    let size = size.as_text();
+    Err(bad_request(format!(
+        "{name}={size} asks for {asked} answers, but the bucket has {n} copies{place}"
+    )))
 }
 
 /// Refuses at once if fewer nodes are reachable than a tally needs. Unless `strict`, fallbacks (non-replicas that keep
@@ -201,16 +184,27 @@ pub(crate) fn one_step(want: &Want) -> Result<(), Failure> {
             let count = fields.len();
             let limit = STEP_RECORDS_MAX;
             let text = format!("{count} fields are named; {limit} are allowed at a time: name them in parts");
-            Err(Failure::refused(Cause::BadRequest(text)))
+            Err(bad_request(text))
         }
         Want::Fields(_) | Want::Head | Want::AllFields(_) => Ok(()),
     }
 }
 
-/// Ends an operation that has not begun.
-pub(crate) fn fail<T>(meta: Meta, failure: Failure, site: &mut Site) -> Option<T> {
-    site.finish(meta.origin, Outcome::Failed(failure));
-    None
+/// Checks how many items a page is to have.
+///
+/// # Errors
+/// `BadRequest`.
+pub(crate) fn page_limit(limit: u32) -> Result<(), Failure> {
+    if limit == 0 || limit > PAGE_ITEMS_MAX {
+        return Err(bad_request(format!(
+            "limit is {limit}; it can be 1 to {PAGE_ITEMS_MAX}"
+        )));
+    }
+    Ok(())
+}
+
+pub(crate) fn bad_request(text: impl Into<String>) -> Failure {
+    Failure::refused(Cause::BadRequest(text.into()))
 }
 
 fn key_fits(bytes: &[u8], limit: usize) -> Result<(), Failure> {
@@ -235,7 +229,7 @@ pub(crate) fn value(value: &Value, bucket: &Bucket) -> Result<(), Failure> {
     }
     if value.content_type.len() > CONTENT_TYPE_BYTES_MAX {
         let text = format!("the content type is longer than {CONTENT_TYPE_BYTES_MAX} bytes");
-        return Err(Failure::refused(Cause::BadRequest(text)));
+        return Err(bad_request(text));
     }
     Ok(())
 }

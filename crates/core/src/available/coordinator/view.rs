@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::available::coordinator::lifecycle::{Meta, OperationProgress};
+use crate::available::coordinator::lifecycle::{Meta, OperationProgress, Started};
 use crate::available::coordinator::merged::Merged;
 use crate::available::coordinator::read_round::{ReadRound, RoundState, Sources};
 use crate::available::coordinator::replica_choice::Breadth;
@@ -39,29 +39,23 @@ pub(crate) struct View {
 
 impl View {
     /// Asks the replicas for a get or a view: all near ones if its comparison was disputed.
-    pub(crate) fn start(meta: Meta, command: Command, is_disputed: bool, site: &mut Site) -> Option<Box<Self>> {
+    pub(crate) fn start(meta: Meta, command: Command, is_disputed: bool, site: &mut Site) -> Started<Self> {
         let is_get = matches!(command, Command::Get(_));
         let (target, want, options) = match command {
             Command::Get(Get { target, options }) => (target, Want::Fields(Vec::new()), options),
             Command::View(ViewKey { target, want, options }) => (target, want, options),
             _ => unreachable!("only gets and views read this way"),
         };
-        let begun = validate::plan(&target, site).and_then(|plan| {
-            if !is_get {
-                validate::lww_only(&plan.bucket, "this command")?;
-            }
-            validate::one_step(&want)?;
-            Ok((plan.read_size(&options, site)?, plan))
-        });
-        let (r, plan) = match begun {
-            Ok(begun) => begun,
-            Err(failure) => return validate::fail(meta, failure, site),
-        };
-        let sources = if is_disputed {
-            Sources::near()
-        } else {
-            Sources::quorum(options.strict)
-        };
+        let plan = validate::plan(&target, site)?;
+        if !is_get {
+            validate::lww_only(&plan.bucket, "this command")?;
+        }
+        validate::one_step(&want)?;
+        let r = plan.read_size(&options, site)?;
+        let mut sources = Sources::quorum(options.strict);
+        if is_disputed {
+            sources.breadth = Breadth::Near;
+        }
         let mut op = Box::new(Self {
             is_get,
             gathering: Gathering::new(meta, plan, r, sources),
@@ -70,7 +64,7 @@ impl View {
         });
         op.gathering.gathered = Gathered::begin(&op.want);
         let state = op.gathering.read(&op.want, site);
-        (op.advance(state, false, site) == OperationProgress::Continue).then_some(op)
+        Ok(op.advance(state, false, site).keep(op))
     }
 
     pub(crate) fn on(&mut self, event: Event, site: &mut Site) -> OperationProgress {
@@ -105,12 +99,7 @@ impl View {
         if !self.is_get {
             return Outcome::View(Box::new(view(gathered, &self.want, wall)), *answered);
         }
-        let own = self
-            .gathering
-            .records
-            .iter()
-            .find(|(key, _)| *key == self.gathering.plan.key);
-        let record = own.map(|(_, record)| &**record);
+        let record = self.gathering.own_record().map(AsRef::as_ref);
         Outcome::Found(Box::new(found(record, gathered.partition_cleared_at, wall, *answered)))
     }
 }
@@ -122,12 +111,8 @@ pub(crate) fn outcome_of(command: &Command, agreed: &Agreed, wall: Wall) -> Opti
     let cleared_at = answer.cleared.first().map_or(Hlc::ZERO, |clear| clear.2);
     let Command::View(ViewKey { want, .. }) = command else {
         let record = answer.records.first().map(|(_, record)| &**record);
-        return Some(Outcome::Found(Box::new(found(
-            record,
-            cleared_at,
-            wall,
-            agreed.answered,
-        ))));
+        let found = found(record, cleared_at, wall, agreed.answered);
+        return Some(Outcome::Found(Box::new(found)));
     };
     let mut gathered = Gathered {
         partition_cleared_at: cleared_at,
@@ -152,6 +137,8 @@ pub(crate) struct Gathering {
     pub gathered: Gathered,
     /// The whole records behind `gathered`, for writes that must not forget what a quorum holds.
     pub records: Vec<(RecordKey, Arc<Record>)>,
+    /// If a partition's head was read: the highest clock of that partition's records.
+    pub highest: Hlc,
     /// Whose answers made the last quorum.
     pub answered: Answered,
     /// The round in flight, or the last one. `None` during and after a comparison.
@@ -176,6 +163,7 @@ impl Gathering {
             sources,
             gathered: Gathered::default(),
             records: Vec::new(),
+            highest: Hlc::ZERO,
             answered: Answered::default(),
             round: None,
             range: None,
@@ -186,9 +174,15 @@ impl Gathering {
         }
     }
 
-    /// Asks for `want` by a comparison, keeping what is known. A strict read needs the records.
+    /// The record under the target's own name.
+    pub(crate) fn own_record(&self) -> Option<&Arc<Record>> {
+        let own = self.records.iter().find(|(key, _)| *key == self.plan.key);
+        own.map(|(_, record)| record)
+    }
+
+    /// Asks for `want` by a comparison, keeping what is known. A read of all replicas needs their records.
     pub(crate) fn compare(&mut self, want: &Want, site: &mut Site) -> RoundState {
-        if self.sources.strict {
+        if self.sources.breadth == Breadth::All {
             return self.read(want, site);
         }
         self.round = None;
@@ -210,7 +204,7 @@ impl Gathering {
     fn ask(&mut self, ask: ReadWant, want: &Want, site: &mut Site) -> RoundState {
         // The head and one field are read however long they are.
         let has_many_fields = matches!(&ask, ReadWant::Records { keys, .. } if keys.len() > 2);
-        let round = ReadRound::start_at(self.sources, self.meta, &self.plan.replicas, self.r, ask, site);
+        let round = ReadRound::start(self.sources, self.meta, &self.plan.replicas, self.r, ask, site);
         let round = self.round.insert(Box::new(round));
         if has_many_fields {
             round.bytes_max = FIELDS_BYTES_MAX;
@@ -227,10 +221,7 @@ impl Gathering {
                 self.on_state(state, want, site)
             }
             (None, Event::Compared(compared)) => self.on_compared(compared, want, site),
-            (None, Event::Deadline) => {
-                let need = self.r.need_or_all(&self.plan.replicas, site.routing.own_dc());
-                RoundState::Failed(self.plan.deadline(need.count()))
-            }
+            (None, Event::Deadline) => RoundState::Failed(self.plan.deadline(self.r, site)),
             (None, _) => RoundState::Pending,
         }
     }
@@ -247,11 +238,8 @@ impl Gathering {
             Compared::Agreed(agreed) => {
                 self.answered = agreed.answered;
                 self.skipped = None;
-                self.add(
-                    Merged::agreed(agreed.answer, site.routing.partitions()),
-                    agreed.is_range,
-                    want,
-                );
+                let merged = Merged::agreed(agreed.answer, site.routing.partitions());
+                self.add(merged, agreed.is_range, want);
                 if self.bytes > site.memory_budget.short_bytes_max {
                     self._share = Some(site.memory_budget.hold(self.bytes));
                 }
@@ -308,15 +296,8 @@ impl Gathering {
         let Some(start) = next else { return self.skipped.take() };
         let rest = Range { start, ..range.clone() };
         let may_jump = self.pages == 1 && self.gathered.is_collection(site.expiry_wall());
-        let bookmark = if may_jump {
-            site.bookmarks.of(&self.plan.key)
-        } else {
-            None
-        };
-        let Some(start) = bookmark
-            .map(|field| field.to_bytes())
-            .filter(|start| *start > rest.start)
-        else {
+        let bookmark = site.bookmarks.of(&self.plan.key).map(|field| field.to_bytes());
+        let Some(start) = bookmark.filter(|start| may_jump && *start > rest.start) else {
             return Some(rest);
         };
         self.skipped = Some(Range {
@@ -349,6 +330,7 @@ impl Gathering {
 
     fn add(&mut self, mut merged: Merged, is_range: bool, want: &Want) {
         self.gathered.partition_cleared_at = merged.cleared_at(&self.plan.key);
+        self.highest = merged.highest;
         let skipped = self.skipped.as_ref().map(|skipped| &skipped.start);
         self.gathered.next = merged.complete_up_to.as_ref().or(skipped).cloned();
         self.gathered.whole |= is_range && self.gathered.next.is_none();

@@ -18,7 +18,7 @@ use crate::available::coordinator::lifecycle::Meta;
 use crate::available::coordinator::long_answers::LongAnswers;
 use crate::available::coordinator::merged::{Merged, ReadPlaces, holds};
 use crate::available::coordinator::read_round::write_back::WriteBack;
-use crate::available::coordinator::replica_choice::{Breadth, Spares, take_spares};
+use crate::available::coordinator::replica_choice::{Breadth, Spares, reachable, take_spares};
 use crate::available::coordinator::ring_mismatch::{OtherRing, never_comes};
 use crate::base::id::{Epoch, NodeId};
 use crate::base::mutants::{Mutant, active};
@@ -67,8 +67,6 @@ pub(crate) struct ReadRound {
     long_answers: LongAnswers,
     /// The read fails if a replica has more to send. Its client then asks for less.
     pub bytes_max: usize,
-    /// The caller may wait for more than a quorum, so a long answer is fetched even after the quorum is reached.
-    pub needs_late_answers: bool,
     write_back: Option<Box<WriteBack>>,
     spares: Spares,
     /// When the spares are asked after all.
@@ -85,6 +83,17 @@ pub(crate) struct Sources {
     /// Fallbacks are not asked.
     pub replicas_alone: bool,
     pub breadth: Breadth,
+    pub patience: Patience,
+}
+
+/// Whose answers a read still waits for once it has its quorum.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Patience {
+    Nobody,
+    /// The replicas that were asked, as long as the quorum rests on a fallback.
+    Replicas,
+    /// Every node that was asked.
+    All,
 }
 
 impl Sources {
@@ -95,6 +104,7 @@ impl Sources {
             strict,
             replicas_alone: strict,
             breadth: Breadth::All,
+            patience: Patience::Nobody,
         }
     }
 
@@ -107,34 +117,12 @@ impl Sources {
             ..Self::all(strict)
         }
     }
-
-    /// For a read whose comparison was disputed.
-    #[must_use]
-    pub(crate) fn near() -> Self {
-        Self {
-            breadth: Breadth::Near,
-            ..Self::all(false)
-        }
-    }
 }
 
 impl ReadRound {
-    /// Asks every reachable replica but the slow ones, if the others are enough; the unreachable have failed already.
+    /// Asks the replicas among these sources; the unreachable have failed already.
     #[must_use]
     pub(crate) fn start(
-        meta: Meta,
-        replicas: &Replicas,
-        r: QuorumSize,
-        want: ReadWant,
-        strict: bool,
-        site: &mut Site,
-    ) -> Self {
-        Self::start_at(Sources::all(strict), meta, replicas, r, want, site)
-    }
-
-    /// Starts a round that counts these sources.
-    #[must_use]
-    pub(crate) fn start_at(
         sources: Sources,
         meta: Meta,
         replicas: &Replicas,
@@ -154,7 +142,7 @@ impl ReadRound {
             places: ReadPlaces::of(&want, partitions),
             replicas: replicas.clone(),
             r,
-            tally: Tally::new(replicas, r.need_or_all(replicas, site.routing.own_dc())),
+            tally: Tally::of_read(replicas, r, site.routing.own_dc()),
             answers: Vec::new(),
             sources,
             may_ask_fallbacks: false,
@@ -162,7 +150,6 @@ impl ReadRound {
             other_ring: OtherRing::default(),
             long_answers,
             bytes_max: usize::MAX,
-            needs_late_answers: false,
             write_back: None,
             spares: Spares::default(),
             spares_due: Time::NEVER,
@@ -178,19 +165,11 @@ impl ReadRound {
         self.attempt.epoch = epoch;
         // Fallbacks answer only for named records: range reads don't see hints.
         self.may_ask_fallbacks = !self.sources.replicas_alone && matches!(self.want, ReadWant::Records { .. });
-        let mut reachable = SmallVec::new();
-        let mut is_short = false;
-        for &replica in self.replicas.iter() {
-            if site.is_reachable(replica.node) {
-                reachable.push(replica);
-            } else {
-                self.tally.fail(replica.node);
-                is_short |= self.matters(replica.dc);
-            }
-        }
+        let mut reachable = reachable(&self.replicas, &mut self.tally, site);
+        let is_short = (self.replicas.iter()).any(|replica| !reachable.contains(replica) && self.matters(replica.dc));
         let is_wide = self.sources.breadth == Breadth::Quorum && site.wide_reads.take(site.now.time);
         let breadth = if is_wide { Breadth::Near } else { self.sources.breadth };
-        self.spares = take_spares(&mut reachable, &self.tally, breadth, site);
+        self.spares = take_spares(&mut reachable, &self.tally, breadth, site.read_rotation(), site);
         if !self.spares.nodes.is_empty() {
             self.spares_due = Time(site.now.time.0 + self.spares.after_us);
             site.looks.insert(self.spares_due, self.meta.id);
@@ -236,7 +215,7 @@ impl ReadRound {
     fn begin_anew(&mut self, site: &mut Site) {
         let replicas = site.routing.replicas_of_want(&self.want);
         self.other_ring = OtherRing::default();
-        self.tally = Tally::new(&replicas, self.r.need_or_all(&replicas, site.routing.own_dc()));
+        self.tally = Tally::of_read(&replicas, self.r, site.routing.own_dc());
         self.replicas = replicas;
         self.answers.clear();
         self.write_back = None;
@@ -292,16 +271,8 @@ impl ReadRound {
             Event::Wrote(from, attempt, result) if attempt == self.attempt.number => {
                 self.on_written_back(from, &result)
             }
-            Event::Deadline => return RoundState::Failed(self.deadline()),
-            Event::Read(..)
-            | Event::Wrote(..)
-            | Event::Changed(_)
-            | Event::Forwarded(..)
-            | Event::Compared(_)
-            | Event::CompareReply(..)
-            | Event::LockGranted
-            | Event::Coalesced(_)
-            | Event::Child(..) => {}
+            Event::Deadline => return RoundState::Failed(Cause::deadline(self.last_tally())),
+            _ => {}
         }
         self.call_if_needed(site);
         self.state(site)
@@ -350,20 +321,14 @@ impl ReadRound {
             Verdict::Unreachable => return RoundState::Failed(self.not_enough()),
             Verdict::Reached => {}
         }
-        if !self.sources.strict {
-            return RoundState::Ready;
-        }
-        if self.write_back.is_none() {
+        if self.sources.strict && self.write_back.is_none() {
             self.start_write_back(site);
         }
-        let verdict = self
-            .write_back
-            .as_ref()
-            .map_or(Verdict::Reached, |back| back.holders.verdict());
-        match verdict {
-            Verdict::Reached => RoundState::Ready,
-            Verdict::Pending => RoundState::Pending,
-            Verdict::Unreachable => RoundState::Failed(self.not_enough()),
+        match self.write_back.as_ref().map(|back| back.holders.verdict()) {
+            Some(Verdict::Unreachable) => RoundState::Failed(self.not_enough()),
+            Some(Verdict::Pending) => RoundState::Pending,
+            _ if self.awaits_late_answers() => RoundState::Pending,
+            Some(Verdict::Reached) | None => RoundState::Ready,
         }
     }
 
@@ -402,9 +367,16 @@ impl ReadRound {
         self.long_answers.are_given_up() || self.tally.waiting().all(|node| self.is_spare(node))
     }
 
+    fn awaits_late_answers(&self) -> bool {
+        match self.sources.patience {
+            Patience::Nobody => false,
+            Patience::Replicas => self.awaits_replicas() && !active(Mutant::RetryTrustsFallback),
+            Patience::All => !self.is_complete(),
+        }
+    }
+
     /// True while the quorum rests on a fallback, and a replica that was asked may still answer.
-    #[must_use]
-    pub(crate) fn awaits_replicas(&self) -> bool {
+    fn awaits_replicas(&self) -> bool {
         let replicas = self.replicas.iter();
         let counted = replicas.filter(|replica| self.tally.has_counted(replica.node)).count();
         let is_asked_replica = |node| !self.tally.is_fallback(node) && !self.is_spare(node);
@@ -418,11 +390,7 @@ impl ReadRound {
     /// Whose answers count so far.
     #[must_use]
     pub(crate) fn answered(&self) -> Answered {
-        Answered {
-            answered: self.tally.answered(),
-            n: self.tally.n(),
-            sloppy: self.tally.is_sloppy(),
-        }
+        Answered::of(&self.tally)
     }
 
     fn holds(&self, answer: &ReadAnswer, record: &(RecordKey, Arc<Record>)) -> bool {
@@ -450,13 +418,14 @@ impl ReadRound {
     fn on_answer(&mut self, from: NodeId, answer: ReadAnswer, site: &mut Site) {
         // An answer with a summary (a digest of a range) is a late one to a digest round of the same number. Read
         // repair must never store its records.
-        if answer.summary.is_some() || !self.tally.waiting().any(|node| node == from) {
+        if answer.summary.is_some() || !self.tally.awaits(from) {
             return;
         }
         if answer.withheld_bytes > 0 {
             // The replica has withheld its records as too long. Do without them if the client can be answered already,
             // or if they fit the limit: then that replica will never send them.
-            if (self.is_ready() && !self.needs_late_answers) || answer.withheld_bytes <= self.want.bytes_max() {
+            let may_wait = self.sources.patience != Patience::Nobody && !active(Mutant::RetrySkipsLongRecord);
+            if (self.is_ready() && !may_wait) || answer.withheld_bytes <= self.want.bytes_max() {
                 return self.tally.fail(from);
             }
             if answer.withheld_bytes > self.bytes_max {
@@ -488,7 +457,7 @@ impl ReadRound {
     }
 
     fn on_failed(&mut self, node: NodeId, site: &mut Site) {
-        let was_awaited = self.tally.waiting().any(|waiting| waiting == node);
+        let was_awaited = self.tally.awaits(node);
         self.tally.fail(node);
         if was_awaited && self.matters(site.routing.dc_of(node)) {
             // A fallback's hint may be old, so it must not take the place of a replica that was not asked.
@@ -519,25 +488,15 @@ impl ReadRound {
     /// The read fails as soon as too few can answer. Replicas that still may are counted, as for a put that is refused
     /// before anything is sent.
     fn not_enough(&self) -> Cause {
-        let (needed, answered, n) = self.counts();
-        let waiting = match &self.write_back {
-            Some(back) => back.holders.waiting().count(),
-            None => self.tally.waiting().count(),
-        };
-        let answered = (answered + waiting as u8).min(needed.saturating_sub(1));
+        let tally = self.last_tally();
+        let needed = tally.needed();
+        let answered = (tally.answered() + tally.waiting().count() as u8).min(needed.saturating_sub(1));
+        let n = tally.n();
         Cause::NotEnoughReplicas { needed, answered, n }
     }
 
-    fn deadline(&self) -> Cause {
-        let (needed, answered, n) = self.counts();
-        Cause::Deadline { needed, answered, n }
-    }
-
-    /// The counts of whichever quorum fell short: that of the read or that of the write-back.
-    fn counts(&self) -> (u8, u8, u8) {
-        match &self.write_back {
-            Some(back) => (back.holders.needed(), back.holders.answered(), back.holders.n()),
-            None => (self.tally.needed(), self.tally.answered(), self.tally.n()),
-        }
+    /// The tally of the write-back once that has begun, and that of the read before.
+    fn last_tally(&self) -> &Tally {
+        self.write_back.as_ref().map_or(&self.tally, |back| &back.holders)
     }
 }

@@ -63,32 +63,33 @@ impl ReadRound {
             .chain(clears)
             .filter(is_short)
             .collect();
-        if short.is_empty() {
-            self.write_back = Some(Box::new(WriteBack {
-                answers: self.answers.len(),
-                records: short,
-                holders: Tally::new(&self.replicas, Need::Any(0)),
-            }));
-            return;
-        }
-        let mut tally = nobody;
-        let mut to: SmallVec<[NodeId; 3]> = SmallVec::new();
-        for replica in self.replicas.writers() {
-            let answer = self.answers.iter().find(|answer| answer.0 == replica.node);
-            if answer.is_some_and(|answer| short.iter().all(|record| self.holds(&answer.1, record))) {
-                tally.count(replica.node);
-            } else if site.is_reachable(replica.node) {
-                to.push(replica.node);
-            } else {
-                tally.fail(replica.node);
-            }
-        }
-        site.stats.write_backs += 1;
-        site.ask_merge(&to, Some(self.attempt), short.clone(), Space::NotNeeded);
+        let holders = if short.is_empty() {
+            Tally::new(&self.replicas, Need::Any(0))
+        } else {
+            self.write_back(&short, nobody, site)
+        };
         self.write_back = Some(Box::new(WriteBack {
             answers: self.answers.len(),
             records: short,
-            holders: tally,
+            holders,
         }));
+    }
+
+    /// Sends the records to the replicas that lack one of them, and counts the others as holders.
+    fn write_back(&self, records: &Records, mut holders: Tally, site: &mut Site) -> Tally {
+        let mut to: SmallVec<[NodeId; 3]> = SmallVec::new();
+        for replica in self.replicas.writers() {
+            let answer = self.answers.iter().find(|answer| answer.0 == replica.node);
+            if answer.is_some_and(|answer| records.iter().all(|record| self.holds(&answer.1, record))) {
+                holders.count(replica.node);
+            } else if site.is_reachable(replica.node) {
+                to.push(replica.node);
+            } else {
+                holders.fail(replica.node);
+            }
+        }
+        site.stats.write_backs += 1;
+        site.ask_merge(&to, Some(self.attempt), records.clone(), Space::NotNeeded);
+        holders
     }
 }
