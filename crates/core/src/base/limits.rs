@@ -86,6 +86,10 @@ pub const IMPORT_BYTES_MAX: usize = 24 << 20;
 /// Most records that a step of a client's command reads or writes: some milliseconds' work at each of their replicas.
 /// What is larger runs step by step, and others have their turn between the steps.
 pub const STEP_RECORDS_MAX: u32 = 512;
+/// The most updates in a chain.
+pub const CHAIN_STEPS_MAX: usize = 32;
+/// The most bytes of values and fields that a chain brings.
+pub const CHAIN_BYTES_MAX: usize = 16 << 10;
 /// Most records of a range that a replica summarizes for a listing or a count: a full page, in about a millisecond.
 pub const SUMMARY_RECORDS_MAX: u32 = 1_024;
 /// Most stored bytes of the fields that one step of a client's command names. A link takes an answer of this length

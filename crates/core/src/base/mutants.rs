@@ -37,6 +37,10 @@ torc_txn::planted_bugs! {
     CoalescedAnsweredEarly: Run("available"),
     /// A coalesced update is applied to what was read, not to the result of the update that carries it.
     CoalescedSeesOld: Run("available"),
+    /// A step of a chain runs although the fields that were read don't show whether the key exists.
+    ChainRunsUndecided: Run("available"),
+    /// A chain that is computed again answers fewer steps than its first attempt has written.
+    ChainShrinks: Scenario("chains::a_chain_is_cut_short_when_it_is_computed_again"),
     /// A node extends its share of a counter although it has lost the record since, and got it back from elsewhere.
     ShareExtendedAfterMove: Scenario("counters::a_share_comes_back_without_its_last_step"),
     /// Tombstone GC removes an expired counter without first making it a tombstone.

@@ -335,7 +335,8 @@ impl Update {
     /// True if it reduces the data stored.
     #[must_use]
     pub(crate) fn frees_space(&self) -> bool {
-        matches!(self, Self::Del | Self::GetDel | Self::HashDel(_) | Self::SetRemove(_))
+        (self.steps().iter())
+            .all(|step| matches!(step, Self::Del | Self::GetDel | Self::HashDel(_) | Self::SetRemove(_)))
     }
 }
 

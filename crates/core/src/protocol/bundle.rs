@@ -3,7 +3,6 @@
 
 use crate::base::limits::SHORT_ANSWER_BYTES_MAX;
 use crate::model::command::{Command, PutAction};
-use crate::model::keyspace::UpdateReply;
 use crate::model::outcome::Outcome;
 use crate::model::read::ReadWant;
 use crate::model::summary::Detail;
@@ -41,7 +40,7 @@ impl Message {
             Self::RelayWrite(write) | Self::RelayedWrite(_, write) => records_bytes(&write.records),
             Self::Forward(forward) => command_bytes(&forward.command)?,
             Self::ForwardReply(reply) => match &reply.outcome {
-                Outcome::Updated(UpdateReply::Value(Some(value)), _) => value.len(),
+                Outcome::Updated(reply, _) => reply.value_bytes(),
                 _ => 0,
             },
             Self::Compare(compare) => compare.reads.iter().map(|(_, want)| names_bytes(want)).sum(),

@@ -410,6 +410,12 @@ impl Fixture {
     /// Updates the key, which reads one replica. Fallbacks count for `w`.
     #[track_caller]
     pub(crate) fn update(&mut self, host: usize, update: Update, w: QuorumSize) {
+        let outcome = self.ask(host, self.to_update(update, w), &[]);
+        assert!(matches!(outcome, Some(Outcome::Updated(..))), "{outcome:?}");
+    }
+
+    /// An update of the key that reads one replica.
+    pub(crate) fn to_update(&self, update: Update, w: QuorumSize) -> Command {
         let options = Options {
             read: Some(QuorumSize::One),
             write: Some(w),
@@ -421,8 +427,7 @@ impl Fixture {
             update,
             options,
         };
-        let outcome = self.ask(host, Command::Update(update), &[]);
-        assert!(matches!(outcome, Some(Outcome::Updated(..))), "{outcome:?}");
+        Command::Update(update)
     }
 
     /// Reads the key, and returns its values, sorted.

@@ -6,6 +6,7 @@ mod announcements;
 mod backup_tasks;
 mod batches;
 mod bulk;
+mod chains;
 mod clock_steps;
 mod clock_ties;
 mod copies;
@@ -84,6 +85,7 @@ const SCENARIOS: &[(&str, Scenario)] = named![
     bulk::an_import_shares_a_link_below_its_floor,
     bulk::an_import_shares_a_narrow_link,
     bulk::an_import_waits_for_slow_syncs,
+    chains::a_chain_is_cut_short_when_it_is_computed_again,
     clock_steps::a_node_crashes_after_a_step_back,
     clock_steps::all_clocks_step,
     clock_steps::all_nodes_crash_after_a_write_to_one,

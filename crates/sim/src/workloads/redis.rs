@@ -4,12 +4,15 @@
 //! gone as well, unless a command on it was in flight at the same time.
 
 use bytes::Bytes;
+use torc_core::base::features;
 use torc_core::base::id::{BucketId, RequestId};
 use torc_core::base::time::Wall;
 use torc_core::model::command::{Clear, Command, Options, Target, UpdateKey, ViewKey};
 use torc_core::model::key::RecordKey;
 use torc_core::model::keyspace::redis_key::RedisKey;
-use torc_core::model::keyspace::{ExpireIf, ExpiryChange, KeyKind, KeyView, Position, Update, UpdateReply, Want};
+use torc_core::model::keyspace::{
+    ExpireIf, ExpiryChange, KeyKind, KeyView, Position, Steps, Update, UpdateReply, Want,
+};
 use torc_core::model::outcome::{Cause, Certainty, Outcome};
 
 use crate::checkers::{Violation, bounds};
@@ -61,6 +64,8 @@ struct InFlight {
     expected: Expected,
     /// The model of the key once the command is applied.
     after: RedisKey,
+    /// For a chain, which may end early: the reply and the model after none of its steps, after one, and so on.
+    prefixes: Vec<(Expected, RedisKey)>,
     /// This is the first command on the key since a clear was acknowledged, so the key is certainly absent.
     is_cleared: bool,
     /// If the command clears the bucket, its index in `History::flushes`.
@@ -207,6 +212,11 @@ impl RedisClients {
     }
 
     fn judge(&mut self, client: usize, in_flight: &InFlight, outcome: &Outcome) -> Result<(), Violation> {
+        let prefix = match outcome {
+            Outcome::Updated(UpdateReply::Chain(replies), _) => in_flight.prefixes.get(replies.0.len()),
+            _ => None,
+        };
+        let (expected, after) = prefix.map_or((&in_flight.expected, &in_flight.after), |(reply, key)| (reply, key));
         let got = match outcome {
             Outcome::Updated(reply, _) => Expected::Reply(reply.clone()),
             Outcome::View(view, _) => Expected::View(*view.clone()),
@@ -224,14 +234,14 @@ impl RedisClients {
         let this = &mut self.clients[client];
         this.told.push(format!("{} → {got:?}", in_flight.asked));
         let is_sure = self.is_quorate && in_flight.is_cleared;
-        if (self.is_exact || is_sure) && got != in_flight.expected {
-            let words = format!("expected {:?} of\n  {}", in_flight.expected, this.told.join("\n  "));
+        if (self.is_exact || is_sure) && got != *expected {
+            let words = format!("expected {expected:?} of\n  {}", this.told.join("\n  "));
             if !this.overlaps || is_sure {
                 return Violation::new("redis", words);
             }
             this.doubt.get_or_insert(words);
         }
-        this.model = in_flight.after.clone();
+        this.model = after.clone();
         Ok(())
     }
 
@@ -336,6 +346,7 @@ impl RedisClients {
             ..Options::default()
         };
         let mut after = self.clients[client].model.clone();
+        let mut prefixes = Vec::new();
         let (command, expected) = if self.rng.percent(30) {
             let is_count = self.clients[client].told.len().is_multiple_of(2);
             let want = Want::AllFields(if is_count {
@@ -346,7 +357,11 @@ impl RedisClients {
             let view = Expected::View(after.view(&want));
             (Command::View(ViewKey { target, want, options }), view)
         } else {
-            let update = self.draw(has_jumps);
+            let mut update = self.draw(has_jumps);
+            if self.rng.percent(30) && world.may_use(host, features::RELEASE_0_5) {
+                update = self.draw_chain(update, has_jumps);
+                prefixes = prefixes_of(&update, &after);
+            }
             let reply = after.update(&update, Wall(EPOCH_MS), u32::MAX);
             let update = UpdateKey {
                 target,
@@ -377,6 +392,7 @@ impl RedisClients {
                 asked,
                 expected,
                 after,
+                prefixes,
                 is_cleared,
                 flush: None,
             },
@@ -420,6 +436,7 @@ impl RedisClients {
                 asked: String::new(),
                 expected: Expected::WrongType,
                 after: RedisKey::default(),
+                prefixes: Vec::new(),
                 is_cleared: false,
                 flush: Some(flush),
             },
@@ -433,6 +450,13 @@ impl RedisClients {
         let give_up_us = in_flight.sent_us + u64::from(TIMEOUT_MS) * 1_000 + GIVE_UP_AFTER_US;
         self.closed_loop.note_sent(client, Some(request), in_flight);
         self.closed_loop.wake_at(client, give_up_us, world);
+    }
+
+    fn draw_chain(&mut self, first: Update, has_jumps: bool) -> Update {
+        let mut steps = Vec::from_iter((0..self.rng.between(1, 4)).map(|_| self.draw(has_jumps)));
+        steps.retain(|step| step.may_chain(&first));
+        steps.insert(0, first);
+        Update::Chain(Steps(steps))
     }
 
     fn draw(&mut self, has_jumps: bool) -> Update {
@@ -477,4 +501,18 @@ impl RedisClients {
             _ => Update::HashDel(vec![field(&mut self.rng)]),
         }
     }
+}
+
+fn prefixes_of(chain: &Update, before: &RedisKey) -> Vec<(Expected, RedisKey)> {
+    let steps = chain.steps();
+    let prefix_of = |length: usize| {
+        let mut after = before.clone();
+        let reply = after.update(
+            &Update::Chain(Steps(steps[..length].to_vec())),
+            Wall(EPOCH_MS),
+            u32::MAX,
+        );
+        (reply.map_or(Expected::WrongType, Expected::Reply), after)
+    };
+    (0..=steps.len()).map(prefix_of).collect()
 }

@@ -4,6 +4,8 @@
 
 use torc_core::base::features;
 use torc_core::cluster::Cluster;
+use torc_core::model::command::Command;
+use torc_core::model::keyspace::Update;
 use torc_core::model::read::ReadWant;
 use torc_core::model::storage::StoreOp;
 use torc_core::model::summary::Detail;
@@ -40,7 +42,7 @@ impl World {
         );
     }
 
-    fn may_use(&self, host: usize, feature: u64) -> bool {
+    pub(crate) fn may_use(&self, host: usize, feature: u64) -> bool {
         let has_it = |cluster: &Cluster| cluster.has_feature(feature);
         has_it(self.ring.cluster()) || self.cluster_at(host).is_some_and(has_it)
     }
@@ -67,6 +69,9 @@ fn needed_feature(message: &Message) -> Option<u64> {
         | Message::StepAside(_)
         | Message::RelayWrite(_)
         | Message::RelayedWrite(..) => Some(features::RELEASE_0_5),
+        Message::Forward(forward) if let Command::Update(key) = &forward.command => {
+            matches!(key.update, Update::Chain(_)).then_some(features::RELEASE_0_5)
+        }
         Message::ReadBatch(_) => Some(features::READ_BATCHES),
         Message::WriteBatch(_) => Some(features::WRITE_BATCHES),
         Message::Consistent(ConsistentMessage::Lagging) => Some(features::SPLIT_RECOVERY),

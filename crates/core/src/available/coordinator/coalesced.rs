@@ -29,24 +29,41 @@ const DEADLINE_SLACK_MS: u64 = 1_000;
 #[derive(Debug)]
 pub(crate) struct CoalescedFate {
     /// What to answer, or why it is refused.
-    pub reply: Result<UpdateReply, Cause>,
-    /// An earlier attempt may have reached some replica.
-    pub is_tried: bool,
+    reply: Result<UpdateReply, Cause>,
+    /// An earlier attempt may have reached some replica, with so many steps.
+    steps_tried: usize,
 }
 
 impl Default for CoalescedFate {
     fn default() -> Self {
         Self {
             reply: Ok(UpdateReply::Done),
-            is_tried: false,
+            steps_tried: 0,
         }
     }
 }
 
 impl CoalescedFate {
+    /// Takes an attempt's reply. A chain must not end earlier than before: its client would send steps again that some
+    /// replica holds already.
+    pub(crate) fn set(&mut self, reply: Result<UpdateReply, Cause>) {
+        let is_cut = reply.as_ref().is_ok_and(|reply| reply.steps().len() < self.steps_tried);
+        self.reply = if is_cut && !active(Mutant::ChainShrinks) {
+            Err(Cause::Busy { retry_after_ms: 100 })
+        } else {
+            reply
+        };
+    }
+
+    #[must_use]
+    pub(crate) fn is_tried(&self) -> bool {
+        self.steps_tried > 0
+    }
+
     /// The outcome, given that of the commit.
     pub(crate) fn outcome(&mut self, fate: &Result<Answered, Failure>) -> Outcome {
-        let unless_tried = |certainty| if self.is_tried { Certainty::Unknown } else { certainty };
+        let is_tried = self.is_tried();
+        let unless_tried = |certainty| if is_tried { Certainty::Unknown } else { certainty };
         let reply = std::mem::replace(&mut self.reply, Ok(UpdateReply::Done));
         match (reply, fate) {
             (Ok(reply), Ok(answered)) => Outcome::Updated(reply, *answered),
@@ -63,7 +80,8 @@ impl CoalescedFate {
 
     /// Prepares a retry: what the last attempt wrote remains at some replicas.
     pub(crate) fn try_again(&mut self) {
-        self.is_tried |= self.reply.is_ok();
+        let steps = self.reply.as_ref().map_or(0, |reply| reply.steps().len());
+        self.steps_tried = self.steps_tried.max(steps);
     }
 }
 
@@ -141,8 +159,12 @@ impl CoalescedUpdates {
     /// Takes in the chosen updates that still wait; from now on they share the fate of this commit. Each may copy the
     /// string of `string_bytes` once more, so few join when it is long.
     pub(crate) fn coalesce(&mut self, group: &Bytes, string_bytes: usize, site: &mut Site) -> &mut [CoalescedUpdate] {
-        let coalesced_max = COPIED_BYTES_MAX / string_bytes.max(1);
-        for waiting in std::mem::take(&mut self.chosen).into_iter().take(coalesced_max) {
+        let mut copied_bytes = 0;
+        for waiting in std::mem::take(&mut self.chosen) {
+            copied_bytes += string_bytes * waiting.command.update.steps().len();
+            if copied_bytes > COPIED_BYTES_MAX {
+                break;
+            }
             if site.locks.coalesce(group, waiting.op) {
                 let share = CoalescedFate::default();
                 self.coalesced.push(CoalescedUpdate { waiting, share });
@@ -155,7 +177,7 @@ impl CoalescedUpdates {
     /// True if an earlier attempt of one of them may have reached some replica.
     #[must_use]
     pub(crate) fn are_tried(&self) -> bool {
-        self.coalesced.iter().any(|update| update.share.is_tried)
+        self.coalesced.iter().any(|update| update.share.is_tried())
     }
 
     pub(crate) fn try_again(&mut self) {
@@ -217,13 +239,11 @@ fn suits(leader: &UpdateKey, deadline: Time, waiting: &WaitingUpdate, site: &Sit
 
 /// How many records an update writes, and the bytes that it counts for against `WEIGHT_MAX`.
 fn size_of_update(update: &Update) -> (usize, usize) {
-    let fields = match keyspace::want_of(update) {
-        Want::Fields(fields) => fields.len(),
-        Want::Head | Want::AllFields(_) => 1,
-    };
-    let gap = match update {
+    let gap = |step: &Update| match step {
         Update::SetRange { offset, .. } => *offset as usize,
         _ => 0,
     };
-    (fields, update.payload_bytes() + fields * FIELD_BYTES + gap)
+    let fields = update.steps().iter().map(|step| step.fields_named().max(1)).sum();
+    let gaps: usize = update.steps().iter().map(gap).sum();
+    (fields, update.payload_bytes() + fields * FIELD_BYTES + gaps)
 }

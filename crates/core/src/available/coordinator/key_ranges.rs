@@ -212,8 +212,9 @@ impl KeyRanges {
             end: self.window_end.clone().or(scan_end),
         };
         let records_max = self.records_max.min(SUMMARY_RECORDS_MAX);
+        let detail = self.detail(width, site);
         let start = |detail| DigestRound::start(self.meta, (&replicas, r), (&range, records_max), detail, site);
-        if let Some(round) = self.detail(width, site).and_then(start) {
+        if let Some(round) = detail.and_then(start) {
             self.round = Some(Round::Digests(Box::new(round)));
             return Ok(());
         }

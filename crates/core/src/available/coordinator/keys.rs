@@ -200,11 +200,10 @@ impl Walking {
                 {
                     self.give(name, Bytes::new(), kind, Some(head));
                 }
-                let head = self
-                    .head
-                    .as_deref()
-                    .and_then(Record::as_lww)
-                    .filter(|_| name.is_field());
+                let head = match self.head.as_deref() {
+                    Some(head) if name.is_field() => head.as_lww(),
+                    _ => None,
+                };
                 let record = match record.as_lww().filter(|counter| !counter.shares.is_empty()) {
                     Some(counter) => Arc::new(Record::Lww(counter.without_hidden(fields_cleared_at(head, cleared_at)))),
                     None => Arc::clone(record),

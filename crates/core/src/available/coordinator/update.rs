@@ -174,7 +174,7 @@ impl Updating {
 
     /// The ring has changed and another replica may run the key's updates by now, so earlier reads are discarded.
     fn plan_anew(&mut self, site: &mut Site) -> OperationProgress {
-        if self.share.is_tried || self.coalesced.are_tried() {
+        if self.share.is_tried() || self.coalesced.are_tried() {
             return self.fail(Failure::unknown(ring_changed()), site);
         }
         // The coalesced updates may have been planned on the new ring already.
@@ -315,9 +315,12 @@ impl Updating {
             value_bytes_max: self.plan.bucket.value_bytes_max,
             writes: BTreeMap::new(),
         };
-        self.share.reply = chain.apply(&self.command.update, coalesced.is_empty(), &mut timestamps);
+        let conflict = self.plan.bucket.conflict;
+        let reply = chain.apply_steps(&self.command.update, conflict, coalesced.is_empty(), &mut timestamps);
+        self.share.set(reply);
         for update in coalesced {
-            update.share.reply = chain.apply(update.update(), false, &mut timestamps);
+            let reply = chain.apply_steps(update.update(), conflict, false, &mut timestamps);
+            update.share.set(reply);
         }
         let writes = chain.writes;
         self.stamped = timestamps.stamped;
@@ -355,7 +358,7 @@ impl Updating {
     /// was stamped here.
     fn hand_over(&mut self, site: &mut Site) -> OperationProgress {
         let command = Command::Update(self.command.clone());
-        if !self.share.is_tried && !self.coalesced.are_tried() {
+        if !self.share.is_tried() && !self.coalesced.are_tried() {
             if hand_over(self.meta.origin, command, self.meta.deadline, site) {
                 self.coalesced.requeue(site);
                 site.unlock(&self.group, self.meta.id);

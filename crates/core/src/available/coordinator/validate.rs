@@ -163,8 +163,15 @@ pub(crate) fn lww_only(bucket: &Bucket, what: &str) -> Result<(), Failure> {
 /// Refuses an update that the bucket does not have.
 ///
 /// # Errors
-/// `WrongMode`.
+/// `WrongMode`, or `BadRequest` for a chain that no client makes.
 pub(crate) fn update(update: &Update, bucket: &Bucket) -> Result<(), Failure> {
+    if let Update::Chain(steps) = update
+        && !(update.fits_chain() && steps.0.iter().all(|step| step.may_chain(update)))
+    {
+        return Err(bad_request(
+            "these updates can't run as one chain; send them one by one",
+        ));
+    }
     if update.needs_merging() && bucket.conflict != Conflict::Merge {
         return Err(Failure::refused(Cause::WrongMode(format!(
             "bucket '{}' has no counters or sets; use a consistent bucket, or create one with `--conflict merge`",

@@ -8,15 +8,34 @@ use bytes::Bytes;
 
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Wall;
+use crate::model::bucket::Conflict;
 use crate::model::causality::{LwwRecord, Record, Shares};
 use crate::model::key::RecordKey;
-use crate::model::keyspace::{Applied, Gathered, NextTimestamp, Update, UpdateReply, Want, apply, want_of};
+use crate::model::keyspace::gathered::read_for_step;
+use crate::model::keyspace::{Applied, Gathered, NextTimestamp, Steps, Update, UpdateReply, Want, apply, want_of};
 use crate::model::outcome::Cause;
 
+/// Each step may copy the key's whole string, so a chain ends once its steps have met so many bytes.
+const CHAIN_COPIED_BYTES_MAX: usize = 1 << 20;
+
 /// True if two updates may share a read: they are of the same kind, and so need the same part of the key. A second read
-/// ([`crate::model::keyspace::second_read`]) for one then serves both.
+/// ([`crate::model::keyspace::second_read`]) for one then serves both. Chains of several kinds share a read only with
+/// one another, since only a chain can end where the read is not enough.
 #[must_use]
 pub(crate) fn may_share(one: &Update, other: &Update) -> bool {
+    match (is_uniform(one), is_uniform(other)) {
+        (true, true) => is_same_kind(&one.steps()[0], &other.steps()[0]),
+        (false, false) => one.may_chain(other) && one.frees_space() == other.frees_space(),
+        _ => false,
+    }
+}
+
+/// True if all steps are of one kind.
+pub(super) fn is_uniform(update: &Update) -> bool {
+    update.steps().windows(2).all(|pair| is_same_kind(&pair[0], &pair[1]))
+}
+
+fn is_same_kind(one: &Update, other: &Update) -> bool {
     let sets_fields = |update| matches!(update, &Update::HashSet(_) | &Update::HashSetEach(_));
     let adds_members = |update| matches!(update, &Update::SetAdd(_) | &Update::SetAddEach(_));
     if (sets_fields(one) && sets_fields(other)) || (adds_members(one) && adds_members(other)) {
@@ -49,6 +68,45 @@ pub struct Chain<'a> {
 }
 
 impl Chain<'_> {
+    /// As [`Self::apply`], for an update that may be a chain. That ends where the records which were read from a bucket
+    /// with this conflict rule no longer decide a step.
+    ///
+    /// # Errors
+    /// The first step is refused.
+    pub(crate) fn apply_steps(
+        &mut self,
+        update: &Update,
+        conflict: Conflict,
+        is_last: bool,
+        timestamps: &mut dyn NextTimestamp,
+    ) -> Result<UpdateReply, Cause> {
+        let Update::Chain(Steps(steps)) = update else {
+            return self.apply(update, is_last, timestamps);
+        };
+        let mut replies = Vec::with_capacity(steps.len());
+        let mut copied_bytes = 0;
+        for step in steps {
+            let is_decided = read_for_step(step, self.gathered, self.wall, conflict).is_none();
+            if !(is_decided || active(Mutant::ChainRunsUndecided)) || copied_bytes > CHAIN_COPIED_BYTES_MAX {
+                break;
+            }
+            let highest = self.gathered.highest();
+            match self.apply(step, is_last && replies.len() + 1 == steps.len(), timestamps) {
+                Ok(reply) => replies.push(reply),
+                Err(cause) if replies.is_empty() => return Err(cause),
+                Err(_) => break,
+            }
+            // A step that has cleared the key has hidden the fields that were not read, too.
+            self.gathered.whole |= self
+                .gathered
+                .head
+                .as_ref()
+                .is_some_and(|head| head.cleared_at > highest);
+            copied_bytes += self.gathered.string_bytes();
+        }
+        Ok(UpdateReply::Chain(Steps(replies)))
+    }
+
     /// Applies the next update and returns its reply. `is_last`: no other update will see its result.
     ///
     /// # Errors

@@ -17,6 +17,7 @@ use crate::base::time::{Hlc, Wall};
 use crate::model::bucket::Conflict;
 use crate::model::causality::{LwwRecord, Record};
 use crate::model::key::{FIELD_PREFIX, RecordKey};
+use crate::model::keyspace::chain::{add_want, is_uniform};
 use crate::model::keyspace::head::{Head, Kind};
 use crate::model::keyspace::{ExpiryChange, KeyKind, Position, Update, Want};
 use crate::model::read::ReadWant;
@@ -243,6 +244,14 @@ pub(crate) fn want_of(update: &Update) -> Want {
         }
         Update::Incr { .. } => Want::Fields(Vec::new()),
         Update::HashIncr { field, .. } => Want::Fields(vec![field.clone()]),
+        Update::Chain(steps) if steps.0.iter().all(|step| want_of(step) == Want::Head) && is_uniform(update) => {
+            Want::Head
+        }
+        Update::Chain(steps) => {
+            let mut want = Want::Fields(Vec::new());
+            steps.0.iter().for_each(|step| add_want(&mut want, step));
+            want
+        }
     }
 }
 
@@ -266,6 +275,7 @@ pub(crate) fn second_read(update: &Update, gathered: &Gathered, wall: Wall, conf
         | Update::Del
         | Update::Expire { .. }
         | Update::Persist => return None,
+        Update::Chain(steps) => return read_for_step(steps.0.first()?, gathered, wall, conflict),
     };
     // A counter needs no total for this.
     gathered.head.as_ref().filter(|head| head.shares.is_empty())?;
@@ -280,4 +290,13 @@ pub(crate) fn second_read(update: &Update, gathered: &Gathered, wall: Wall, conf
         Kind::Collection(_) | Kind::NoHead | Kind::Expired | Kind::String(_) => return None,
     };
     (!decides(gathered, &Want::Head, wall)).then_some(want)
+}
+
+/// What else to read for a step of a chain, of which the head and the named fields were read.
+#[must_use]
+pub(super) fn read_for_step(step: &Update, gathered: &Gathered, wall: Wall, conflict: Conflict) -> Option<Want> {
+    if step.fields_named() == 0 && want_of(step) == Want::Head && !decides(gathered, &Want::Head, wall) {
+        return Some(Want::Head);
+    }
+    second_read(step, gathered, wall, conflict)
 }

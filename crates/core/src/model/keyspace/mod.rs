@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::base::limits::{PAGE_BYTES_MAX, SHORT_ANSWER_BYTES_MAX};
+use crate::base::limits::{CHAIN_BYTES_MAX, CHAIN_STEPS_MAX, PAGE_BYTES_MAX, SHORT_ANSWER_BYTES_MAX, STEP_RECORDS_MAX};
 use crate::base::time::Wall;
 use crate::model::causality::LwwRecord;
 
@@ -227,27 +227,64 @@ pub enum Update {
     SetAddEach(Vec<Bytes>),
     /// SREM; answers how many members were there.
     SetRemove(Vec<Bytes>),
+    /// Several updates in order, which share one read and one commit. It needs the feature `RELEASE_0_5`. The chain
+    /// ends before a step that is refused or needs a further read, and the client sends the rest again. If its first
+    /// step is refused, that is the chain's outcome.
+    Chain(Steps<Update>),
 }
 
+/// The updates of a chain, or their replies: at most `CHAIN_STEPS_MAX`, and none of them a chain.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Steps<T>(pub Vec<T>);
+
 impl Update {
+    /// The steps of a chain. Any other update is its own only step.
+    #[must_use]
+    #[inline]
+    pub fn steps(&self) -> &[Self] {
+        match self {
+            Self::Chain(steps) => &steps.0,
+            single => std::slice::from_ref(single),
+        }
+    }
+
+    /// True if it does nothing but increment.
     #[must_use]
     pub fn is_increment(&self) -> bool {
-        matches!(self, Self::Incr { .. } | Self::HashIncr { .. })
+        (self.steps().iter()).all(|step| matches!(step, Self::Incr { .. } | Self::HashIncr { .. }))
+    }
+
+    /// True if two updates can be steps of one chain, and keep the guarantees that each has alone: they run at the same
+    /// replica, and may both be computed again, or neither.
+    #[must_use]
+    pub fn may_chain(&self, other: &Self) -> bool {
+        self.is_increment() == other.is_increment() && self.needs_one_replica() == other.needs_one_replica()
+    }
+
+    /// True if it is short enough for a chain.
+    #[must_use]
+    pub fn fits_chain(&self) -> bool {
+        (1..=CHAIN_STEPS_MAX).contains(&self.steps().len())
+            && self.fields_named() <= STEP_RECORDS_MAX as usize
+            && self.payload_bytes() <= CHAIN_BYTES_MAX
     }
 
     /// True if only a merging bucket has this command.
     #[must_use]
     pub fn needs_merging(&self) -> bool {
-        self.is_increment() || matches!(self, Self::SetAdd(_) | Self::SetAddEach(_) | Self::SetRemove(_))
+        let is_of_set = |step: &Self| matches!(step, Self::SetAdd(_) | Self::SetAddEach(_) | Self::SetRemove(_));
+        self.steps().iter().any(|step| step.is_increment() || is_of_set(step))
     }
 
     /// True if it rewrites or hands out the old value. Two of these lose one another unless one replica runs both.
     #[must_use]
     pub(crate) fn needs_one_replica(&self) -> bool {
-        matches!(
-            self,
-            Self::Append(_) | Self::SetRange { .. } | Self::GetDel | Self::Set { return_old: true, .. }
-        )
+        self.steps().iter().any(|step| {
+            matches!(
+                step,
+                Self::Append(_) | Self::SetRange { .. } | Self::GetDel | Self::Set { return_old: true, .. }
+            )
+        })
     }
 
     /// How many fields or members the update names.
@@ -258,6 +295,7 @@ impl Update {
             Self::HashDel(fields) | Self::SetAdd(fields) | Self::SetAddEach(fields) | Self::SetRemove(fields) => {
                 fields.len()
             }
+            Self::Chain(steps) => steps.0.iter().map(Self::fields_named).sum(),
             other => usize::from(matches!(other, Self::HashIncr { .. })),
         }
     }
@@ -275,6 +313,7 @@ impl Update {
                 fields.iter().map(Bytes::len).sum()
             }
             Self::HashIncr { field, .. } => field.len(),
+            Self::Chain(steps) => steps.0.iter().map(Self::payload_bytes).sum(),
             Self::Incr { .. } | Self::GetDel | Self::GetEx(_) | Self::Del | Self::Expire { .. } | Self::Persist => 0,
         }
     }
@@ -289,4 +328,27 @@ pub enum UpdateReply {
     Integer(i64),
     /// A string, or nil.
     Value(Option<Bytes>),
+    /// The replies of a chain's first steps. The others have not run, and there may be none that has.
+    Chain(Steps<UpdateReply>),
+}
+
+impl UpdateReply {
+    /// The replies of a chain's steps. Any other reply is that of one step.
+    #[must_use]
+    pub fn steps(&self) -> &[Self] {
+        match self {
+            Self::Chain(steps) => &steps.0,
+            single => std::slice::from_ref(single),
+        }
+    }
+
+    /// The bytes of the strings in it.
+    #[must_use]
+    pub(crate) fn value_bytes(&self) -> usize {
+        let bytes = |step: &Self| match step {
+            Self::Value(Some(value)) => value.len(),
+            _ => 0,
+        };
+        self.steps().iter().map(bytes).sum()
+    }
 }

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 
 use crate::base::time::Wall;
-use crate::model::keyspace::{ExpireIf, ExpiryChange, KeyView, Update, UpdateReply, Want};
+use crate::model::keyspace::{ExpireIf, ExpiryChange, KeyView, Steps, Update, UpdateReply, Want};
 use crate::model::outcome::Cause;
 
 #[derive(Clone, Debug)]
@@ -147,6 +147,17 @@ impl RedisKey {
                     self.expire(*change, wall);
                 }
                 return Ok(UpdateReply::Value(old));
+            }
+            Update::Chain(Steps(steps)) => {
+                let mut replies = Vec::new();
+                for step in steps {
+                    match self.update(step, wall, value_bytes_max) {
+                        Ok(reply) => replies.push(reply),
+                        Err(cause) if replies.is_empty() => return Err(cause),
+                        Err(_) => break,
+                    }
+                }
+                return Ok(UpdateReply::Chain(Steps(replies)));
             }
             Update::Del => usize::from(std::mem::take(self).content.is_some()),
             Update::Expire { at, condition } => {

@@ -108,6 +108,7 @@ pub fn apply(
         Update::SetAdd(members) => UpdateReply::Integer(key.set_add(members)?.into_iter().map(i64::from).sum()),
         Update::SetAddEach(members) => UpdateReply::Value(Some(key.set_add(members)?.into())),
         Update::SetRemove(members) => key.remove_fields(KeyKind::Set, members)?,
+        Update::Chain(_) => return Err(Cause::BadRequest("a chain can't be a step of another".into())),
     };
     Ok(Applied {
         writes: key.writes,

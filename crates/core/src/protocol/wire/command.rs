@@ -12,7 +12,7 @@ use crate::model::command::{Command, Options, Put, PutAction, PutContext, Target
 use crate::model::keyspace::{ExpireIf, ExpiryChange, Update};
 use crate::model::quorum::{DcId, QuorumSize};
 use crate::protocol::message::Forward;
-use crate::protocol::wire::{EncodeError, WireError, lists, v1};
+use crate::protocol::wire::{EncodeError, WireError, forward, lists, v1};
 
 const ACTION_VALUE: u32 = 1;
 const ACTION_DELETE: u32 = 2;
@@ -48,6 +48,7 @@ const UPDATE_HASH_INCR: u32 = 13;
 const UPDATE_SET_ADD: u32 = 14;
 const UPDATE_SET_ADD_EACH: u32 = 15;
 const UPDATE_SET_REMOVE: u32 = 16;
+const UPDATE_CHAIN: u32 = 17;
 
 /// The prost form of a forwarded command.
 pub(super) fn pack(forward: &Forward) -> Result<v1::Forward, EncodeError> {
@@ -264,6 +265,10 @@ fn pack_update(update: &Update) -> v1::Update {
             packed.field_list = pack_names(members);
             UPDATE_SET_REMOVE
         }
+        Update::Chain(steps) => {
+            packed.data = forward::pack_steps(steps);
+            UPDATE_CHAIN
+        }
     };
     packed
 }
@@ -308,6 +313,9 @@ fn unpack_update(update: v1::Update) -> Result<Update, WireError> {
         UPDATE_SET_ADD => Update::SetAdd(lists::items(&update.field_list)?),
         UPDATE_SET_ADD_EACH => Update::SetAddEach(lists::items(&update.field_list)?),
         UPDATE_SET_REMOVE => Update::SetRemove(lists::items(&update.field_list)?),
+        UPDATE_CHAIN if update.data.len() <= forward::FORWARD_BYTES_MAX => {
+            Update::Chain(forward::unpack_steps(&update.data)?)
+        }
         _ => return Err(WireError::Malformed),
     })
 }

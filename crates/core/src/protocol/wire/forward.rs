@@ -1,14 +1,16 @@
 //! The short forms that forwards and their replies have in a bundle. They cover the updates and puts that Redis's
 //! commands make. Anything else takes [its prost form](super::command), which means the same.
 
+use bytes::Bytes;
+
 use crate::base::cursor::{Cursor, Malformed};
 use crate::base::id::{Epoch, OpId};
-use crate::base::limits::STEP_RECORDS_MAX;
+use crate::base::limits::{CHAIN_STEPS_MAX, STEP_RECORDS_MAX};
 use crate::base::packed::{Packed, enums, structs};
 use crate::base::time::{Hlc, Wall};
 use crate::model::causality::{ClientContext, Value};
 use crate::model::command::{Command, Options, Put, PutAction, PutContext, Target, Ttl, UpdateKey};
-use crate::model::keyspace::{ExpireIf, ExpiryChange, Update, UpdateReply};
+use crate::model::keyspace::{ExpireIf, ExpiryChange, Steps, Update, UpdateReply};
 use crate::model::outcome::{Answered, Outcome, Written};
 use crate::model::quorum::QuorumSize;
 use crate::protocol::message::{Forward, ForwardReply};
@@ -16,7 +18,7 @@ use crate::protocol::wire::command::{pack_quorum, unpack_quorum};
 
 /// An empty field takes one byte here and many in memory, so a forward is read only this far. One that is bundled has
 /// a few kilobytes.
-const FORWARD_BYTES_MAX: usize = 32 << 10;
+pub(super) const FORWARD_BYTES_MAX: usize = 32 << 10;
 
 // The first byte of a command, and of an outcome.
 const UPDATE: u8 = 1;
@@ -54,8 +56,44 @@ enums! {
         14 SetAdd { 0 members }
         15 SetAddEach { 0 members }
         16 SetRemove { 0 members }
+        17 Chain { 0 steps }
     }
-    UpdateReply { 1 Done { } 2 Integer { 0 number } 3 Value { 0 value } }
+    UpdateReply { 1 Done { } 2 Integer { 0 number } 3 Value { 0 value } 17 Chain { 0 steps } }
+}
+
+/// The first byte of a chain, and of its reply.
+const CHAIN: u8 = 17;
+
+/// A chain within a chain is malformed, so reading one needs little stack.
+impl<T: Packed> Packed for Steps<T> {
+    fn pack(&self, out: &mut Vec<u8>) {
+        self.0.pack(out);
+    }
+
+    fn unpack(from: &mut Cursor<'_>) -> Result<Self, Malformed> {
+        let count = from.count(1)?;
+        if count > CHAIN_STEPS_MAX {
+            return Err(Malformed);
+        }
+        let step = |_| match from.clone().u8()? {
+            CHAIN => Err(Malformed),
+            _ => T::unpack(from),
+        };
+        (0..count).map(step).collect::<Result<_, _>>().map(Self)
+    }
+}
+
+/// The steps of a chain or of its reply, as their prost forms embed them.
+pub(super) fn pack_steps<T: Packed>(steps: &Steps<T>) -> Bytes {
+    let mut out = Vec::new();
+    steps.pack(&mut out);
+    out.into()
+}
+
+pub(super) fn unpack_steps<T: Packed>(packed: &[u8]) -> Result<Steps<T>, Malformed> {
+    let mut from = Cursor::new(packed);
+    let steps = Steps::unpack(&mut from)?;
+    (from.left() == 0).then_some(steps).ok_or(Malformed)
 }
 
 pub(super) fn is_short(forward: &Forward) -> bool {

@@ -5,12 +5,13 @@ use crate::model::keyspace::UpdateReply;
 use crate::model::outcome::{Answered, Cause, Certainty, Failure, Outcome, Written};
 use crate::protocol::message::ForwardReply;
 use crate::protocol::wire::message::byte;
-use crate::protocol::wire::{EncodeError, WireError, command, v1};
+use crate::protocol::wire::{EncodeError, WireError, command, forward, v1};
 
 // Values of `reply_code`, one for each variant of `UpdateReply`.
 const REPLY_DONE: u32 = 1;
 const REPLY_INTEGER: u32 = 2;
 const REPLY_VALUE: u32 = 3;
+const REPLY_CHAIN: u32 = 4;
 
 // Values of `cause_code`, one for each variant of `Cause`.
 const BAD_REQUEST: u32 = 1;
@@ -104,6 +105,11 @@ fn pack_update_reply(reply: &UpdateReply) -> v1::Updated {
             integer: 0,
             value: value.clone(),
         },
+        UpdateReply::Chain(steps) => v1::Updated {
+            reply_code: REPLY_CHAIN,
+            integer: 0,
+            value: Some(forward::pack_steps(steps)),
+        },
     }
 }
 
@@ -112,6 +118,7 @@ fn unpack_update_reply(updated: &v1::Updated) -> Result<UpdateReply, WireError> 
         REPLY_DONE => UpdateReply::Done,
         REPLY_INTEGER => UpdateReply::Integer(updated.integer),
         REPLY_VALUE => UpdateReply::Value(updated.value.clone()),
+        REPLY_CHAIN => UpdateReply::Chain(forward::unpack_steps(updated.value.as_deref().unwrap_or_default())?),
         _ => return Err(WireError::Malformed),
     })
 }

@@ -176,6 +176,11 @@ impl Gather {
         }
     }
 
+    /// True if the part that was submitted is the whole command.
+    pub(crate) fn is_one_part(&self) -> bool {
+        self.part == (self.what.first()..self.words.args().len())
+    }
+
     pub(crate) fn scope(&self) -> &Scope {
         &self.scope
     }

@@ -131,7 +131,7 @@ pub(crate) enum Answer {
     Keyspace(Box<Keyspace>),
     /// MGET, MSET, DEL, EXISTS; HMGET, SMISMEMBER; HSET, HDEL, SADD and SREM of several fields or members.
     Gather(Box<Gather>),
-    /// Several HSETs, SADDs or increments, each with a reply of its own.
+    /// Several updates of one key, each with a reply of its own.
     Joined(Box<Joined>),
     /// TORC.GET. The seal signs the causal context in the reply, so that it fits only this key.
     Siblings(Box<Seal>),
@@ -238,6 +238,7 @@ impl Answer {
                     (_, UpdateReply::Integer(number)) => cx.reply.integer(number),
                     (_, UpdateReply::Value(value)) => cx.reply.bulk_or_nil(value.as_deref()),
                     (_, UpdateReply::Done) => cx.reply.ok(),
+                    (other, UpdateReply::Chain(_)) => return Err(misfit(&other)),
                 }
                 Ok(Next::Done)
             }

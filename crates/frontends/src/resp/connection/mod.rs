@@ -56,6 +56,8 @@ pub struct Connection {
     /// Set only for a memcached client, whose input it splits instead of the parser.
     framer: Option<Box<Framer>>,
     pending: PendingCommands,
+    /// The ticket of an update that could start, but waits for the next command of this turn, which may join it.
+    held: Option<u64>,
     reply_size: ReplySize,
     /// The commands collected for the next job.
     batch: Option<JobBatch>,
@@ -110,6 +112,7 @@ impl Connection {
             unblocked: None,
             parser: Parser::default(),
             pending: PendingCommands::default(),
+            held: None,
             reply_size: ReplySize::default(),
             batch: None,
             job_size: ReplySize::NOTHING,
@@ -214,6 +217,7 @@ impl Connection {
     /// Ends a turn. Starts the next job if no command is pending before it; until then more commands may join its
     /// batch.
     fn end_turn(&mut self, host: &mut dyn Host) {
+        self.start_held(host);
         if self.pending.is_empty() {
             self.close_batch();
         }
@@ -235,27 +239,7 @@ impl Connection {
                 self.keep_scratch();
                 self.is_closing = true;
             }
-            CommandPlan::Key(command, answer) => {
-                let order = order_of(&command);
-                let length = length_of(&command);
-                let may_start = self.pending.may_start(order);
-                if may_start && let Some(outcome) = host.answer_now(&command) {
-                    return self.answered(order, answer, outcome, bytes, host);
-                }
-                let join = |waiting: &mut _, its_answer: &mut _| {
-                    host.has_feature(features::JOINED_HSETS) && Joined::join((waiting, its_answer), (&command, &answer))
-                };
-                if !may_start && self.pending.join_last(bytes + Joined::COMMAND_BYTES, join) {
-                    return;
-                }
-                let state = if may_start {
-                    host.submit(Ticket(self.pending.next_ticket()), command);
-                    PendingState::Running
-                } else {
-                    PendingState::Waiting(Some(Box::new(command)))
-                };
-                self.push(order, state, answer, bytes, length);
-            }
+            CommandPlan::Key(command, answer) => self.push_on_key(command, answer, bytes, host),
             CommandPlan::Barrier(command, answer) => {
                 let length = length_of(&command);
                 let state = PendingState::Waiting(Some(Box::new(command)));
@@ -281,6 +265,42 @@ impl Connection {
                 since_us: host.time_us(),
                 ..run
             }),
+        }
+    }
+
+    /// Answers a command on one key at once, joins it to the one before, starts it, or lets it wait.
+    #[inline]
+    fn push_on_key(&mut self, command: Command, mut answer: Answer, bytes: usize, host: &mut dyn Host) {
+        let order = order_of(&command);
+        let length = length_of(&command);
+        let may_start = self.pending.may_start(order);
+        if may_start && let Some(outcome) = host.answer_now(&command) {
+            return self.answered(order, answer, outcome, bytes, host);
+        }
+        let may_join = Joined::takes(&command, &answer) && host.has_feature(features::JOINED_HSETS);
+        let join = |waiting: &mut _, its_answer: &mut _| {
+            let may_chain = host.has_feature(features::RELEASE_0_5);
+            Joined::join((waiting, its_answer), (&command, &mut answer), may_chain)
+        };
+        if may_join && !may_start && self.pending.join_last(bytes + Joined::COMMAND_BYTES, join) {
+            return;
+        }
+        self.start_held(host);
+        let ticket = self.pending.next_ticket();
+        let state = if may_start && !may_join {
+            host.submit(Ticket(ticket), command);
+            PendingState::Running
+        } else {
+            self.held = may_start.then_some(ticket);
+            PendingState::Waiting(Some(Box::new(command)))
+        };
+        self.push(order, state, answer, bytes, length);
+    }
+
+    #[inline]
+    fn start_held(&mut self, host: &mut dyn Host) {
+        if let Some(index) = self.held.take().and_then(|ticket| self.pending.index_of(ticket)) {
+            self.start(index, host);
         }
     }
 

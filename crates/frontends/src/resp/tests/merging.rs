@@ -221,7 +221,7 @@ fn a_merging_bucket_refuses_what_needs_agreement() {
 }
 
 #[test]
-fn commands_that_wait_for_one_key_run_as_one_update() {
+fn commands_that_arrive_together_for_one_key_run_as_one_update() {
     for (lines, replies) in [
         (["INCR n", "INCR n", "INCRBY n 5", "INCR n"], [1, 2, 7, 8]),
         (["INCR n", "DECR n", "DECRBY n 5", "DECR n"], [1, 0, -5, -6]),
@@ -231,7 +231,7 @@ fn commands_that_wait_for_one_key_run_as_one_update() {
         let mut client = merging(None);
         let expected = replies.map(|reply| format!(":{reply}\r\n")).concat();
         assert_eq!(pipelined(&mut client, &lines), expected);
-        assert_eq!(client.world.submitted.len(), 2, "{lines:?}");
+        assert_eq!(client.world.submitted.len(), 1, "{lines:?}");
         assert_eq!(client.connection.held_bytes(), 0);
     }
 }
@@ -240,13 +240,12 @@ fn commands_that_wait_for_one_key_run_as_one_update() {
 fn increments_that_may_have_counted_do_not_run_again() {
     let mut client = merging(None);
     client.give(b"INCR n\r\nINCR n\r\nINCR n\r\n");
-    assert!(client.settle_nth(0));
     let (ticket, _) = client.world.run_one().unwrap();
     let cause = Cause::NoMemory;
     let certainty = Certainty::Unknown;
     let outcome = Outcome::Failed(Failure { cause, certainty });
     client.connection.on_outcome(ticket, outcome, &mut client.world);
-    assert_eq!(client.taken().matches("-UNKNOWN").count(), 2);
+    assert_eq!(client.taken().matches("-UNKNOWN").count(), 3);
     client.script("GET n => $1|3");
 }
 

@@ -365,6 +365,49 @@ fn hsets_that_ran_together_share_a_timeout() {
     }
 }
 
+/// The replies of commands that arrive together, by their first words, and how many requests they took.
+fn run_together(client: &mut Client, lines: &str) -> (String, usize) {
+    let before = client.world.submitted.len();
+    client.give(format!("{}\r\n", lines.replace(", ", "\r\n")).as_bytes());
+    client.settle();
+    let taken = client.taken();
+    let words = Vec::from_iter(taken.lines().filter_map(|line| line.split(' ').next()));
+    (words.join(" "), client.world.submitted.len() - before)
+}
+
+#[test]
+fn updates_of_one_key_that_arrive_together_run_as_a_chain_and_answer_as_if_alone() {
+    let mut client = Client::new();
+    for (lines, replies, requests) in [
+        ("HSET h a 1 b 2, EXPIRE h 100", ":2 :1", 1),
+        ("HDEL h a, HSET h a 3, HMSET h c 4, HDEL h b c x", ":1 :1 +OK :2", 1),
+        ("HSET g a 1", ":1", 1),
+        // Whether a field is left takes another read, so the chain ends before EXPIRE.
+        ("HSET g z 1, HDEL g z, EXPIRE g 100, PERSIST g", ":1 :1 :1 :1", 2),
+        ("HDEL h a, EXPIRE h 100, HSET h a 1, DEL h, DEL h", ":1 :0 :1 :1 :0", 2),
+        ("APPEND s a, APPEND s bc, SETRANGE s 5 d", ":1 :3 :6", 1),
+        // An APPEND may have to run at another replica than an EXPIRE.
+        ("APPEND s e, EXPIRE s 100", ":7 :1", 2),
+        ("PERSIST s, HSET s a 1, DEL s, HSET s a 1", ":1 -WRONGTYPE :1 :1", 5),
+    ] {
+        assert_eq!(run_together(&mut client, lines), (replies.into(), requests), "{lines}");
+    }
+}
+
+#[test]
+fn a_chain_is_bounded_and_waits_for_the_upgrade() {
+    let pairs = ["HSET h a 1, HDEL h a"; 20].join(", ");
+    let ones = [":1"; 40].join(" ");
+    let mut client = Client::new();
+    assert_eq!(run_together(&mut client, &pairs), (ones.clone(), 2));
+    let long = format!("HSET h a {}", "x".repeat(9_000));
+    let lines = format!("{long}, HDEL h a, {long}, HDEL h a");
+    assert_eq!(run_together(&mut client, &lines), (":1 :1 :1 :1".into(), 2));
+    client.world.has_old_member = true;
+    assert_eq!(run_together(&mut client, &pairs), (ones, 40));
+    assert_eq!(client.connection.held_bytes(), 0);
+}
+
 #[test]
 fn client_reply_drops_exactly_the_replies_that_it_names() {
     for database in 0..2 {

@@ -11,10 +11,11 @@ use crate::base::time::{Hlc, HlcClock, Wall};
 use crate::model::bucket::Conflict;
 use crate::model::causality::{Dot, LwwRecord, Record, Timestamp};
 use crate::model::key::RecordKey;
+use crate::model::keyspace::chain::is_uniform;
 use crate::model::keyspace::redis_key::RedisKey;
 use crate::model::keyspace::{
-    Chain, ExpireIf, ExpiryChange, Gathered, KeyView, NextTimestamp, Position, Update, UpdateReply, Want, add_want,
-    decides, may_share, records_wanted, second_read, view, want_of,
+    Chain, ExpireIf, ExpiryChange, Gathered, KeyView, NextTimestamp, Position, Steps, Update, UpdateReply, Want,
+    add_want, decides, may_share, records_wanted, second_read, view, want_of,
 };
 use crate::model::outcome::Cause;
 use crate::model::read::ReadWant;
@@ -135,7 +136,7 @@ impl LocalReplica {
         if let Some(want) = second_read(&updates[0], &gathered, self.wall, Conflict::Merge) {
             self.gather(&mut gathered, &want);
         }
-        for update in updates {
+        for update in updates.iter().filter(|update| is_uniform(update)) {
             let again = second_read(update, &gathered, self.wall, Conflict::Merge);
             assert_eq!(again, None, "a second look is enough, and for all");
         }
@@ -152,7 +153,7 @@ impl LocalReplica {
         let mut stamper = Stamper { replica: self, floor };
         let last = updates.len() - 1;
         let updates = updates.iter().enumerate();
-        let replies = updates.map(|(at, update)| chain.apply(update, at == last, &mut stamper));
+        let replies = updates.map(|(at, update)| chain.apply_steps(update, Conflict::Merge, at == last, &mut stamper));
         let replies = replies.collect();
         let writes: Vec<_> = chain
             .writes
@@ -237,13 +238,34 @@ fn updates() -> impl Strategy<Value = Update> {
     ]
 }
 
+fn updates_or_chains() -> impl Strategy<Value = Update> {
+    let chains = proptest::collection::vec(updates(), 1..8).prop_map(|mut steps| {
+        let first = steps[0].clone();
+        steps.retain(|step| step.may_chain(&first));
+        Update::Chain(Steps(steps))
+    });
+    prop_oneof![updates(), chains]
+}
+
+/// The steps of an update that its reply covers.
+fn as_run(update: &Update, reply: &Reply) -> Update {
+    match reply {
+        Ok(UpdateReply::Chain(replies)) => Update::Chain(Steps(update.steps()[..replies.0.len()].to_vec())),
+        _ => update.clone(),
+    }
+}
+
 /// Updates that may share a read.
 fn groups() -> impl Strategy<Value = Vec<Update>> {
-    (updates(), proptest::collection::vec(updates(), 0..12)).prop_map(|(first, mut others)| {
-        others.retain(|other| may_share(&first, other));
-        others.insert(0, first);
-        others
-    })
+    (
+        updates_or_chains(),
+        proptest::collection::vec(updates_or_chains(), 0..12),
+    )
+        .prop_map(|(first, mut others)| {
+            others.retain(|other| may_share(&first, other));
+            others.insert(0, first);
+            others
+        })
 }
 
 fn steps() -> impl Strategy<Value = Vec<Step>> {
@@ -297,8 +319,9 @@ proptest! {
                 Step::Update(updates) => {
                     let (got, _) = replica.update(&updates);
                     let wall = replica.wall;
-                    let apply = |update| model.update(update, wall, VALUE_BYTES_MAX);
-                    let expected: Vec<_> = updates.iter().map(apply).collect();
+                    prop_assert!(!got[0].as_ref().is_ok_and(|reply| reply.steps().is_empty()), "a first step runs");
+                    let apply = |(update, reply)| model.update(&as_run(update, reply), wall, VALUE_BYTES_MAX);
+                    let expected: Vec<_> = updates.iter().zip(&got).map(apply).collect();
                     prop_assert_eq!(got, expected, "{:?}", updates);
                 }
             }

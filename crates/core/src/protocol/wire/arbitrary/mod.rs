@@ -22,7 +22,7 @@ use crate::model::causality::arbitrary::{
 use crate::model::causality::{Record, codec};
 use crate::model::command::{Command, Options, Put, PutAction, PutContext, Target, Ttl, UpdateKey};
 use crate::model::key::RecordKey;
-use crate::model::keyspace::UpdateReply;
+use crate::model::keyspace::{Steps, UpdateReply};
 use crate::model::outcome::{Answered, Cause, Certainty, Failure, Outcome, Written};
 use crate::model::quorum::{DcId, QuorumSize};
 use crate::model::storage::{Generation, Range, Space};
@@ -157,11 +157,15 @@ fn cause() -> impl Strategy<Value = Cause> {
 
 fn outcome() -> impl Strategy<Value = Outcome> {
     let answered = || any::<(u8, u8, bool)>().prop_map(|(answered, n, sloppy)| Answered { answered, n, sloppy });
-    let reply = prop_oneof![
-        Just(UpdateReply::Done),
-        any::<i64>().prop_map(UpdateReply::Integer),
-        prop::option::of(bytes()).prop_map(UpdateReply::Value)
-    ];
+    let step = || {
+        prop_oneof![
+            Just(UpdateReply::Done),
+            any::<i64>().prop_map(UpdateReply::Integer),
+            prop::option::of(bytes()).prop_map(UpdateReply::Value)
+        ]
+    };
+    let chain = prop::collection::vec(step(), 0..4).prop_map(|steps| UpdateReply::Chain(Steps(steps)));
+    let reply = prop_oneof![3 => step(), 1 => chain];
     let certainty = prop::sample::select(vec![Certainty::NotApplied, Certainty::Unknown]);
     prop_oneof![
         (client_context(), answered()).prop_map(|(context, answered)| Outcome::Written(Written { context, answered })),

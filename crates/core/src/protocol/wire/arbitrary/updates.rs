@@ -4,9 +4,14 @@ use proptest::prelude::*;
 
 use crate::base::time::Wall;
 use crate::model::causality::arbitrary::bytes;
-use crate::model::keyspace::{ExpireIf, ExpiryChange, Update};
+use crate::model::keyspace::{ExpireIf, ExpiryChange, Steps, Update};
 
 pub(super) fn update() -> impl Strategy<Value = Update> {
+    let chain = prop::collection::vec(step(), 0..4).prop_map(|steps| Update::Chain(Steps(steps)));
+    prop_oneof![8 => step(), 1 => chain]
+}
+
+fn step() -> impl Strategy<Value = Update> {
     let expiry = || {
         prop_oneof![
             Just(ExpiryChange::Keep),
