@@ -17,6 +17,8 @@ torc_txn::planted_bugs! {
     DigestsUncompared: Scenario("listings::the_lister_has_missed_a_put"),
     /// The digest of a range covers only the names of its records.
     SummaryOfNamesAlone: Scenario("listings::the_lister_has_missed_a_delete"),
+    /// A listing reads no further than a hash's first field, although a `DEL` has hidden that one.
+    SummaryEndsAtHiddenField: Scenario("listings::a_hash_is_deleted_and_written_again"),
     /// A summary of a range shows writes that are not durable.
     SummaryUndurable: Scenario("listings::a_put_waits_for_the_disk_of_one_replica"),
     /// A listing waits for the replicas that it has asked first, although others could answer.

@@ -16,7 +16,7 @@ use crate::base::mutants::{Mutant, active};
 use crate::base::time::{Hlc, Wall};
 use crate::model::bucket::StorageClass;
 use crate::model::causality::{Record, codec};
-use crate::model::key::RecordKey;
+use crate::model::key::{FIELD_PREFIX, RecordKey};
 use crate::model::keyspace::listed::listed_as;
 use crate::model::storage::{Direction, Range, ScanPage, StoreOp, StoreReply};
 
@@ -32,6 +32,23 @@ pub enum Detail {
     /// The range is one Redis key. Its head comes whole, and the fields that show are counted. The replica answers this
     /// itself, from the counts that it keeps, or gives no summary.
     Fields,
+    /// As `Keys`, but a hash or a set ends with the first field that shows for good. The others are not even read: they
+    /// can't change whether the key is listed, or as what.
+    FirstFields,
+    /// Only the digest of `FirstFields`.
+    FirstFieldsDigest,
+}
+
+impl Detail {
+    /// What gives the same digest, and as little else as possible.
+    #[must_use]
+    pub(crate) fn of_digest(self) -> Self {
+        match self {
+            Self::Nothing | Self::Keys | Self::Count(_) => Self::Nothing,
+            Self::Fields => Self::Fields,
+            Self::FirstFields | Self::FirstFieldsDigest => Self::FirstFieldsDigest,
+        }
+    }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -101,6 +118,10 @@ pub struct Summarizer<'a> {
     counted: u32,
     /// For a count: the records of the latest key.
     latest: Vec<(RecordKey, Record)>,
+    /// The last head, and the clock up to which it hides its fields.
+    head: Option<(RecordKey, Hlc)>,
+    /// The last field that shows for good.
+    lasting: Option<RecordKey>,
 }
 
 impl<'a> Summarizer<'a> {
@@ -112,11 +133,26 @@ impl<'a> Summarizer<'a> {
             digest: Hasher::new(),
             counted: 0,
             latest: Vec::new(),
+            head: None,
+            lasting: None,
         }
+    }
+
+    /// True if the next record need not be read, because an earlier field of its key shows for good.
+    #[must_use]
+    #[inline]
+    pub fn skips(&self, name: &[u8]) -> bool {
+        self.lasting.as_ref().is_some_and(|field| {
+            let sort_key = name.strip_prefix(field.group());
+            sort_key.is_some_and(|sort_key| sort_key.first() == Some(&FIELD_PREFIX))
+        })
     }
 
     /// Takes the next record of the page.
     pub fn add(&mut self, name: &[u8], stored: &[u8]) {
+        if self.skips(name) {
+            return;
+        }
         // Nobody can ask for a malformed name, so it is left out.
         let Some(key) = RecordKey::from_bytes(name) else { return };
         let Ok(record) = codec::read_without_values(stored) else {
@@ -133,9 +169,12 @@ impl<'a> Summarizer<'a> {
                 stored
             },
         );
+        if self.ask.detail.of_digest() == Detail::FirstFieldsDigest {
+            self.note_lasting(&key, &record);
+        }
         match self.ask.detail {
-            Detail::Nothing | Detail::Fields => {}
-            Detail::Keys => self.page.records.push((key, Arc::new(record))),
+            Detail::Nothing | Detail::Fields | Detail::FirstFieldsDigest => {}
+            Detail::Keys | Detail::FirstFields => self.page.records.push((key, Arc::new(record))),
             Detail::Count(wall) => {
                 if self
                     .latest
@@ -165,6 +204,25 @@ impl<'a> Summarizer<'a> {
             next,
             summary: Some(Box::new(Summary { digest, counted })),
             ..self.page
+        }
+    }
+
+    fn note_lasting(&mut self, key: &RecordKey, record: &Record) {
+        let Record::Lww(record) = record else { return };
+        if key.sort_key().is_empty() {
+            self.head = Some((key.clone(), record.cleared_at));
+        }
+        // If the page begins within the key, its head is unknown here.
+        if !key.is_field() || key.group() < &self.ask.range.start[..] {
+            return;
+        }
+        let own_head = self.head.as_ref().filter(|(head, _)| head.as_bytes() == key.group());
+        let cleared_at = match own_head {
+            Some((_, at)) if !active(Mutant::SummaryEndsAtHiddenField) => *at,
+            _ => Hlc::ZERO,
+        };
+        if record.is_visible(Wall(u64::MAX), cleared_at.max(self.ask.cleared_at(key))) {
+            self.lasting = Some(key.clone());
         }
     }
 

@@ -1,11 +1,14 @@
 //! Scenarios about counts and listings of keys in which some replicas send only a digest of their records. The *lister*
 //! is the node that the client asks.
 
+use torc_core::base::id::BucketId;
+use torc_core::model::bucket::{Bucket, Conflict};
 use torc_core::model::command::{Command, Keys, KeysStart, KeysWant, Options};
+use torc_core::model::keyspace::Update;
 use torc_core::model::outcome::Outcome;
 use torc_core::model::quorum::QuorumSize::{self, All, One, Quorum};
 
-use crate::scenarios::fixture::{A, B, Fixture, SOURCE};
+use crate::scenarios::fixture::{A, B, BUCKET, Fixture, SOURCE};
 use crate::world::disk::SyncMode;
 
 const WANTS: [KeysWant; 3] = [KeysWant::Count { end: None }, KeysWant::Keys(9), KeysWant::Records(9)];
@@ -69,4 +72,15 @@ pub(crate) fn a_replica_hears_nothing(seed: u64) {
         let want = WANTS[seed as usize % WANTS.len()];
         assert_eq!(keys_at(&mut fixture, A, want, Quorum), Some(1));
     }
+}
+
+/// The hash's first field is left from before a `DEL`, so only the second shows that the key exists.
+pub(crate) fn a_hash_is_deleted_and_written_again(seed: u64) {
+    let bucket = Bucket::available(BucketId(1), BUCKET, Conflict::Lww);
+    let mut fixture = Fixture::with_replicas(seed, &[A, B, SOURCE], bucket);
+    let set = |field: &'static str| Update::HashSet(vec![(field.into(), "v".into())]);
+    for update in [set("a"), Update::Del, set("b"), set("c")] {
+        fixture.update(A, update, All);
+    }
+    assert_eq!(keys_at(&mut fixture, A, KeysWant::Keys(9), Quorum), Some(1));
 }

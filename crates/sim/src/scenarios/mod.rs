@@ -140,6 +140,7 @@ const SCENARIOS: &[(&str, Scenario)] = named![
     late_primaries::a_primary_returns_before_its_forwards_arrive,
     late_primaries::a_primary_steps_aside_during_an_update,
     late_primaries::all_nodes_are_late_for_a_while,
+    listings::a_hash_is_deleted_and_written_again,
     listings::a_put_waits_for_the_disk_of_one_replica,
     listings::a_replica_hears_nothing,
     listings::the_lister_has_missed_a_delete,

@@ -57,7 +57,7 @@ fn needed_feature(message: &Message) -> Option<u64> {
         {
             match detail {
                 Detail::Nothing | Detail::Keys | Detail::Count(_) => Some(features::UPKEEP),
-                Detail::Fields => Some(features::RELEASE_0_5),
+                Detail::Fields | Detail::FirstFields | Detail::FirstFieldsDigest => Some(features::RELEASE_0_5),
             }
         }
         Message::TombstoneGc(GcMessage::Ask { is_aged: true, .. })

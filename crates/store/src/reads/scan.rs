@@ -1,6 +1,7 @@
 //! Range scans: a page of records in either direction, from the tables overlaid with what is still only in the WAL. A
 //! *name* is a storage key.
 
+use std::cell::RefCell;
 use std::cmp::Ordering;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -97,7 +98,16 @@ impl Scan {
     }
 
     /// Calls `visit` with each name and its value, in order, until it returns false. A value of `None` is a tombstone.
-    pub(crate) fn visit_while(mut self, mut visit: impl FnMut(&[u8], Option<&[u8]>) -> bool) -> Result<(), StoreError> {
+    pub(crate) fn visit_while(self, visit: impl FnMut(&[u8], Option<&[u8]>) -> bool) -> Result<(), StoreError> {
+        self.visit_skipping(|_name| false, visit)
+    }
+
+    /// As [`Self::visit_while`]. The value of a name that `skips` is empty, and is not read from the log.
+    fn visit_skipping(
+        mut self,
+        skips: impl Fn(&[u8]) -> bool,
+        mut visit: impl FnMut(&[u8], Option<&[u8]>) -> bool,
+    ) -> Result<(), StoreError> {
         let mut in_log = &self.in_log[..];
         let mut window = Window::default();
         loop {
@@ -112,11 +122,19 @@ impl Scan {
             {
                 in_log = later;
                 let later = later.iter().map(|(_, found)| found.extent);
-                if !visit(name, found.read_through(&mut window, later)?) {
+                let stored = if !found.extent.is_removal() && skips(name) {
+                    Some(&[][..])
+                } else {
+                    found.read_through(&mut window, later)?
+                };
+                if !visit(name, stored) {
                     return Ok(());
                 }
             }
-            if !entry.is_some_and(|(name, stored)| visit(&name, stored.as_deref())) {
+            let Some((name, stored)) = entry else { return Ok(()) };
+            // Replicas must end a page at the same name, wherever each has its records.
+            let stored = stored.as_deref().map(|stored| if skips(&name) { &[] } else { stored });
+            if !visit(&name, stored) {
                 return Ok(());
             }
         }
@@ -125,14 +143,19 @@ impl Scan {
     /// Reads a page. A damaged record does not end it. Adds the tombstones that it has passed to `passed`.
     pub(crate) fn page(self, bytes_max: usize, passed: &AtomicU64) -> Result<ScanPage, StoreError> {
         let mut page = ScanPage::default();
-        page.next = self.visit_page(bytes_max, passed, |name, stored| {
-            // Nobody can ask for a malformed name, so it is left out.
-            let Some(key) = RecordKey::from_bytes(name) else { return };
-            match codec::read(&Bytes::copy_from_slice(stored)) {
-                Ok(record) => page.records.push((key, record.into())),
-                Err(_) => page.damaged.push(key),
-            }
-        })?;
+        page.next = self.visit_page(
+            bytes_max,
+            passed,
+            |_name| false,
+            |name, stored| {
+                // Nobody can ask for a malformed name, so it is left out.
+                let Some(key) = RecordKey::from_bytes(name) else { return };
+                match codec::read(&Bytes::copy_from_slice(stored)) {
+                    Ok(record) => page.records.push((key, record.into())),
+                    Err(_) => page.damaged.push(key),
+                }
+            },
+        )?;
         Ok(page)
     }
 
@@ -142,11 +165,16 @@ impl Scan {
         let mut page = ScanPage::default();
         let mut extents = Vec::new();
         let mut all = Vec::new();
-        page.next = self.visit_page(bytes_max, &AtomicU64::new(0), |name, stored| {
-            let Some(key) = RecordKey::from_bytes(name) else { return };
-            extents.push((key, all.len()..all.len() + stored.len()));
-            all.extend_from_slice(stored);
-        })?;
+        page.next = self.visit_page(
+            bytes_max,
+            &AtomicU64::new(0),
+            |_name| false,
+            |name, stored| {
+                let Some(key) = RecordKey::from_bytes(name) else { return };
+                extents.push((key, all.len()..all.len() + stored.len()));
+                all.extend_from_slice(stored);
+            },
+        )?;
         let all = Bytes::from(all);
         for (key, extent) in extents {
             match codec::read(&all.slice(extent)) {
@@ -161,15 +189,22 @@ impl Scan {
     pub(crate) fn hashes(self, ask: &HashRange) -> Result<ScanPage, StoreError> {
         let mut hasher = PageHasher::new(ask);
         let uncounted = AtomicU64::new(0);
-        let next = self.visit_page(ask.bytes_max, &uncounted, |name, stored| hasher.add(name, stored))?;
+        let next = self.visit_page(
+            ask.bytes_max,
+            &uncounted,
+            |_name| false,
+            |name, stored| hasher.add(name, stored),
+        )?;
         Ok(hasher.finish(next))
     }
 
     /// Reads a page, and returns only as much of it as `ask` wants, such as its keys or a count.
     pub(crate) fn summary(self, ask: &Summarize, passed: &AtomicU64) -> Result<ScanPage, StoreError> {
-        let mut summarizer = Summarizer::new(ask);
-        let next = self.visit_page(PAGE_BYTES_MAX, passed, |name, stored| summarizer.add(name, stored))?;
-        Ok(summarizer.finish(next))
+        let summarizer = RefCell::new(Summarizer::new(ask));
+        let skips = |name: &[u8]| summarizer.borrow().skips(name);
+        let add = |name: &[u8], stored: &[u8]| summarizer.borrow_mut().add(name, stored);
+        let next = self.visit_page(PAGE_BYTES_MAX, passed, skips, add)?;
+        Ok(summarizer.into_inner().finish(next))
     }
 
     /// Calls `visit` with the names and values of one page, and returns where the next page begins.
@@ -177,6 +212,7 @@ impl Scan {
         mut self,
         bytes_max: usize,
         passed: &AtomicU64,
+        skips: impl Fn(&[u8]) -> bool,
         mut visit: impl FnMut(&[u8], &[u8]),
     ) -> Result<Option<Bytes>, StoreError> {
         let direction = self.direction;
@@ -186,7 +222,7 @@ impl Scan {
         let mut bytes = 0;
         let mut tombstones = 0;
         let mut last = Vec::new();
-        self.visit_while(|name, stored| {
+        self.visit_skipping(skips, |name, stored| {
             let is_full = records > 0 && (records >= records_max || bytes >= bytes_max);
             if is_full && stored.is_some() || tombstones >= TOMBSTONES_MAX {
                 next = Some(Bytes::copy_from_slice(match direction {
@@ -342,6 +378,62 @@ mod tests {
             panic!("the records must be hashed")
         };
         assert_eq!(scan().hashes(&beyond).expect("readable").records, page.records[3..]);
+    }
+
+    /// The hash's later fields are damaged, in the log and in the tables, so a summary that read them would name them.
+    #[test]
+    fn a_summary_for_a_listing_reads_a_hash_only_up_to_its_first_field_that_shows() {
+        let (_dir, shared, mut writer) = new_log();
+        let head = RecordKey::new(BucketId(2), 1, b"k", b"");
+        let field = |name: u8| head.with_sort_key(&[1, name]);
+        let stored = |payload| {
+            let mut record = LwwRecord {
+                payload,
+                ..LwwRecord::default()
+            };
+            record.timestamp.hlc = Hlc(1);
+            codec::encode(&Record::Lww(record))
+        };
+        let in_tables = [Ok((field(3).to_bytes(), Some(Bytes::from_static(b"damaged"))))];
+        shared.tables.flush(in_tables.into_iter()).expect("flushed");
+        let in_log = [
+            (head.clone(), stored(Payload::SetHead)),
+            (field(1), stored(Payload::Tombstone)),
+            (field(2), stored(Payload::Member)),
+            (field(4), b"damaged".to_vec()),
+            (head.with_sort_key(b"no field"), stored(Payload::Tombstone)),
+        ];
+        let written = writer.write_now(|batch| {
+            for (name, stored) in &in_log {
+                batch.store(name.as_bytes(), |into| into.extend(stored));
+            }
+        });
+        written.expect("written");
+        let summary_from = |start: &RecordKey| {
+            let ask = Summarize {
+                range: Range {
+                    bucket: BucketId(2),
+                    start: start.to_bytes(),
+                    end: None,
+                },
+                class: StorageClass::Disk,
+                records_max: 100,
+                detail: Detail::FirstFields,
+                clears: Vec::new(),
+            };
+            let scan = Scan::forwards(&ask.range, 100, &shared);
+            scan.summary(&ask, &shared.tombstones_passed).expect("readable")
+        };
+        let summary = summary_from(&head);
+        let names = summary.records.iter().map(|(name, _)| name);
+        assert!(names.eq([0, 1, 2, 4].map(|at| &in_log[at].0)), "{summary:?}");
+        assert_eq!(summary.damaged, []);
+        let without_head = summary_from(&field(1));
+        assert_eq!(
+            without_head.damaged,
+            [field(3), field(4)],
+            "the head may hide any field"
+        );
     }
 
     /// Of 300 names, the tables hold every second and the log every third. The log removes every fifth.

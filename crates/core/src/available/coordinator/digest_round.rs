@@ -121,8 +121,7 @@ impl DigestRound {
             summary: Some(detail),
         };
         let of_lister = want(detail);
-        // A count of fields has a digest of its own kind.
-        let of_others = want(if counts_fields { detail } else { Detail::Nothing });
+        let of_others = want(detail.of_digest());
         let attempt = Attempt {
             op: meta.id,
             number: site.next_attempt(),

@@ -234,6 +234,7 @@ impl KeyRanges {
             _ if !may_summarize || self.options.strict || self.has_waited || self.records_to_merge > 0 => None,
             _ if width == Width::OnePartition => None,
             KeysWant::Whole(_) => None,
+            KeysWant::Keys(_) if site.has_feature(features::RELEASE_0_5) => Some(Detail::FirstFields),
             KeysWant::Keys(_) | KeysWant::Records(_) => Some(Detail::Keys),
             KeysWant::Count { .. } => Some(Detail::Count(site.expiry_wall())),
         }

@@ -12,6 +12,8 @@ const DETAIL_NOTHING: u32 = 1;
 const DETAIL_KEYS: u32 = 2;
 const DETAIL_COUNT: u32 = 3;
 const DETAIL_FIELDS: u32 = 4;
+const DETAIL_FIRST_FIELDS: u32 = 5;
+const DETAIL_FIRST_FIELDS_DIGEST: u32 = 6;
 
 pub(super) fn pack_read(read: &Read) -> v1::Read {
     let packed = v1::Read {
@@ -39,6 +41,8 @@ pub(super) fn pack_read(read: &Read) -> v1::Read {
                 Some(Detail::Keys) => (DETAIL_KEYS, 0),
                 Some(Detail::Count(wall)) => (DETAIL_COUNT, wall.0),
                 Some(Detail::Fields) => (DETAIL_FIELDS, 0),
+                Some(Detail::FirstFields) => (DETAIL_FIRST_FIELDS, 0),
+                Some(Detail::FirstFieldsDigest) => (DETAIL_FIRST_FIELDS_DIGEST, 0),
             };
             v1::Read {
                 range: Some(pack_range(range)),
@@ -66,6 +70,8 @@ pub(super) fn unpack_want(read: v1::Read) -> Result<ReadWant, WireError> {
                 DETAIL_KEYS => Some(Detail::Keys),
                 DETAIL_COUNT => Some(Detail::Count(Wall(read.count_at_ms))),
                 DETAIL_FIELDS => Some(Detail::Fields),
+                DETAIL_FIRST_FIELDS => Some(Detail::FirstFields),
+                DETAIL_FIRST_FIELDS_DIGEST => Some(Detail::FirstFieldsDigest),
                 _ => return Err(WireError::Malformed),
             },
         },

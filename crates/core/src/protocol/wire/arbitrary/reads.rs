@@ -17,6 +17,8 @@ pub(super) fn read_want() -> impl Strategy<Value = ReadWant> {
         Just(Detail::Nothing),
         Just(Detail::Keys),
         Just(Detail::Fields),
+        Just(Detail::FirstFields),
+        Just(Detail::FirstFieldsDigest),
         count
     ]);
     prop_oneof![
