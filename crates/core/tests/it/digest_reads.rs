@@ -14,6 +14,7 @@ use torc_core::model::causality::{
 use torc_core::model::command::{Clear, Command, Keys, KeysStart, KeysWant, Options};
 use torc_core::model::outcome::{KeyItem, Outcome};
 use torc_core::model::quorum::QuorumSize;
+use torc_core::model::storage::StoreHealth;
 use torc_core::protocol::effect::Input;
 use torc_core::protocol::message::Message;
 use torc_core::protocol::work::Work;
@@ -344,6 +345,20 @@ fn a_replica_that_is_too_busy_for_a_summary_is_asked_for_its_records() {
         matches!(&outcome, Some(Outcome::Keys(page)) if page.counted == 50),
         "{outcome:?}"
     );
+}
+
+#[test]
+fn a_node_with_a_slow_disk_leaves_the_count_to_its_peers() {
+    let mut cluster = quiet_cluster(3, 1);
+    plant_strings(&mut cluster, 50);
+    let asked = cluster.names[0];
+    let health = StoreHealth {
+        slow: true,
+        ..StoreHealth::default()
+    };
+    cluster.step(asked, Input::StoreHealth(health));
+    let count = scan(&mut cluster, REDIS, COUNT, Options::default());
+    assert_eq!((count.counted, count.answers), (50, 2));
 }
 
 #[test]

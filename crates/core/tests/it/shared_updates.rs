@@ -4,11 +4,11 @@
 use bytes::Bytes;
 use torc_core::base::id::{NodeId, RequestId};
 use torc_core::model::command::{Command, Options, UpdateKey};
-use torc_core::model::keyspace::{Update, UpdateReply};
+use torc_core::model::keyspace::{Steps, Update, UpdateReply};
 use torc_core::model::outcome::{Cause, Certainty, Failure, Outcome};
 use torc_core::model::quorum::QuorumSize;
 
-use crate::cluster::{Cluster, REDIS, target};
+use crate::cluster::{Cluster, REDIS, put, target};
 
 fn cluster() -> (Cluster, NodeId) {
     let cluster = Cluster::new(3);
@@ -229,4 +229,25 @@ fn who_goes_while_it_is_carried_never_gets_the_lock() {
     let last = begin(&mut cluster, replica, set("b"), Options::default());
     cluster.run_for_ms(100);
     assert_eq!(replies(&mut cluster, &[last]), [UpdateReply::Integer(1)]);
+}
+
+/// The fallback has a hint of the field `a`, and knows nothing of `b`. Alone, the `HDEL` would not count its answer.
+#[test]
+fn a_chain_does_not_count_a_fallback_that_knows_of_one_step() {
+    let mut cluster = Cluster::new(4);
+    let replicas = cluster.preference_list(REDIS, "k").0;
+    let primary = replicas[0];
+    replicas[1..].iter().for_each(|&replica| cluster.cut(replica));
+    let Command::Put(mut field) = put(REDIS, "k", "v", None, Options::default()) else {
+        panic!("a put")
+    };
+    field.target.sort = Bytes::from_static(b"\x01a");
+    assert!(matches!(cluster.ask(primary, Command::Put(field)), Outcome::Written(_)));
+    let chain = Update::Chain(Steps(vec![set("a"), Update::HashDel(vec!["b".into()])]));
+    let id = begin(&mut cluster, primary, chain, Options::default());
+    cluster.deliver();
+    assert_eq!(failure(&mut cluster, id).certainty, Certainty::NotApplied);
+    let id = begin(&mut cluster, primary, set("a"), Options::default());
+    cluster.deliver();
+    assert_eq!(replies(&mut cluster, &[id]), [UpdateReply::Integer(0)]);
 }

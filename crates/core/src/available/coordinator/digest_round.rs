@@ -96,13 +96,13 @@ impl DigestRound {
         let is_late = site.now.time < site.summaries_late_until;
         let breadth = if is_late { Breadth::All } else { Breadth::Quorum };
         let counts_fields = detail == Detail::Fields;
-        // All counts of fields go to the same peer, so that no other has to keep them.
+        // Counts of fields take no turns, so that few peers have to keep them.
         let turn = if counts_fields {
             site.id.0 as usize
         } else {
             site.read_rotation()
         };
-        let spares = take_spares(&mut asked, &tally, breadth, turn, site).nodes;
+        let spares = take_unfit_and_spares(&mut asked, tally.clone(), (breadth, turn), range, site);
         let lister = choose_lister(&asked, range, site)?;
         let others = asked.iter().map(|replica| replica.node).filter(|node| *node != lister);
         if !spares.is_empty() {
@@ -251,12 +251,40 @@ impl DigestRound {
     }
 }
 
-/// The lister is this node if it is fit, since its keys then cross no link, and otherwise a near replica.
-fn choose_lister(asked: &[Replica], range: &Range, site: &Site) -> Option<NodeId> {
-    let is_fit = || !site.health.slow && site.replica_states.are_complete(range, site.routing.partitions());
+/// This node is a spare too if it is unfit, and the quorum can do without it.
+fn take_unfit_and_spares(
+    asked: &mut SmallVec<[Replica; 3]>,
+    mut tally: Tally,
+    (breadth, turn): (Breadth, usize),
+    range: &Range,
+    site: &mut Site,
+) -> SmallVec<[NodeId; 4]> {
+    let own = site.id;
+    let is_spare = tally.awaits(own) && !is_fit(range, site) && tally.verdict_without(&[own]) == Verdict::Pending;
+    if is_spare {
+        asked.retain(|replica| replica.node != own);
+        tally.fail(own);
+    }
+    let mut spares = take_spares(asked, &tally, breadth, turn, site).nodes;
+    spares.extend(is_spare.then_some(own));
+    spares
+}
+
+/// The lister is this node if it is fit, since its keys then cross no link, and otherwise a near peer that is not slow.
+fn choose_lister(asked: &[Replica], range: &Range, site: &mut Site) -> Option<NodeId> {
     let cost_of = |replica: &&Replica| {
         let is_own = replica.node == site.id;
-        (is_own && !is_fit(), replica.dc != site.routing.own_dc(), !is_own)
+        let is_slow = !is_own && site.circuits.standing(replica.node, site.now.time).is_avoided;
+        (
+            is_own && !is_fit(range, site),
+            is_slow,
+            replica.dc != site.routing.own_dc(),
+            !is_own,
+        )
     };
     asked.iter().min_by_key(cost_of).map(|replica| replica.node)
+}
+
+fn is_fit(range: &Range, site: &Site) -> bool {
+    !site.health.slow && site.replica_states.are_complete(range, site.routing.partitions())
 }

@@ -244,7 +244,7 @@ impl Updating {
         self.want = self.coalesced.want(keyspace::want_of(&self.command.update));
         let sources = Sources {
             // A fallback with a hint for one of the updates may lack what another needs.
-            replicas_alone: self.coalesced.is_company(),
+            replicas_alone: self.coalesced.is_company() || self.command.update.steps().len() > 1,
             ..Sources::quorum(self.command.options.strict)
         };
         let mut gathering = Box::new(Gathering::new(self.meta, self.plan.clone(), self.read_size, sources));

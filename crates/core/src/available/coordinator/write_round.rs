@@ -19,7 +19,7 @@ use crate::site::event::Event;
 
 /// The failure of a write that waited too long for the disk's backlog. The retry delay is long, since such a disk needs
 /// more than a moment.
-pub(crate) const DISK_IS_BEHIND: Cause = Cause::Busy { retry_after_ms: 1_000 };
+const DISK_IS_BEHIND: Cause = Cause::Busy { retry_after_ms: 1_000 };
 
 #[derive(Debug)]
 pub(crate) enum WriteState {

@@ -295,7 +295,13 @@ pub(crate) fn second_read(update: &Update, gathered: &Gathered, wall: Wall, conf
 /// What else to read for a step of a chain, of which the head and the named fields were read.
 #[must_use]
 pub(super) fn read_for_step(step: &Update, gathered: &Gathered, wall: Wall, conflict: Conflict) -> Option<Want> {
-    if step.fields_named() == 0 && want_of(step) == Want::Head && !decides(gathered, &Want::Head, wall) {
+    let deletes = matches!(step, Update::Del) || matches!(step, Update::Expire { at, .. } if *at <= wall);
+    // A delete is stamped above the first fields, as it would be alone.
+    let is_unread = || !gathered.whole && gathered.next.is_none();
+    let lacks_clocks =
+        deletes && is_unread() && matches!(Head::of(gathered, wall).kind, Kind::Collection(_) | Kind::NoHead);
+    let asks_existence = step.fields_named() == 0 && want_of(step) == Want::Head;
+    if lacks_clocks || (asks_existence && !decides(gathered, &Want::Head, wall)) {
         return Some(Want::Head);
     }
     second_read(step, gathered, wall, conflict)

@@ -207,9 +207,9 @@ fn may_be_due_to_one(failure: &Failure, form: Form) -> bool {
         }
         // An increment would overflow.
         Cause::BadRequest(_) => true,
-        // A later step may suit the key's type or the bucket, or free space.
-        Cause::WrongType | Cause::WrongMode(_) | Cause::DiskFull => form == Form::Chain,
-        _ => false,
+        Cause::Deadline { .. } | Cause::Busy { .. } => false,
+        // A step alone may suit the key's type, free space, need no damaged record, or count a fallback's answer.
+        _ => form == Form::Chain,
     };
     is_of_one && failure.certainty == Certainty::NotApplied
 }

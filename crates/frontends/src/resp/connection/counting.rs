@@ -94,8 +94,17 @@ impl Session {
             Some(operation) if joined == 0 && !reply.is_empty() => self.count_request(operation, verdict_on(reply)),
             // Pipelined commands that were merged into one update have one line of the reply each.
             Some(operation) => {
-                for line in reply.split_inclusive(|byte| *byte == b'\n').take(1 + joined) {
+                for (at, line) in reply
+                    .split_inclusive(|byte| *byte == b'\n')
+                    .take(1 + joined)
+                    .enumerate()
+                {
                     self.count_request(operation, verdict_on(line));
+                    if at > 0
+                        && let Some(error) = line.strip_prefix(b"-")
+                    {
+                        self.shared.statistics.record_error(error);
+                    }
                 }
             }
         }

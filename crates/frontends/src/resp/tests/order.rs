@@ -385,6 +385,8 @@ fn updates_of_one_key_that_arrive_together_run_as_a_chain_and_answer_as_if_alone
         // Whether a field is left takes another read, so the chain ends before EXPIRE.
         ("HSET g z 1, HDEL g z, EXPIRE g 100, PERSIST g", ":1 :1 :1 :1", 2),
         ("HDEL h a, EXPIRE h 100, HSET h a 1, DEL h, DEL h", ":1 :0 :1 :1 :0", 2),
+        // A DEL must be stamped above the first fields, which HSET has not read.
+        ("HSET g b 1, DEL g", ":1 :1", 2),
         ("APPEND s a, APPEND s bc, SETRANGE s 5 d", ":1 :3 :6", 1),
         // An APPEND may have to run at another replica than an EXPIRE.
         ("APPEND s e, EXPIRE s 100", ":7 :1", 2),
@@ -392,6 +394,7 @@ fn updates_of_one_key_that_arrive_together_run_as_a_chain_and_answer_as_if_alone
     ] {
         assert_eq!(run_together(&mut client, lines), (replies.into(), requests), "{lines}");
     }
+    assert!(client.ask("INFO errorstats").contains("errorstat_WRONGTYPE:count=1"));
 }
 
 #[test]
