@@ -68,6 +68,8 @@ pub struct Cluster {
     pub asleep: Vec<NodeId>,
     /// The disks of these load no single record until they are woken. All else they do.
     pub slow_to_load: Vec<NodeId>,
+    /// Their disks begin clients' scans only when they wake.
+    pub slow_to_scan: Vec<NodeId>,
     /// The disks of these write only when they are told to sync.
     pub stalled: Vec<NodeId>,
     /// What they were asked.
@@ -151,6 +153,7 @@ impl Cluster {
             failing: Vec::new(),
             asleep: Vec::new(),
             slow_to_load: Vec::new(),
+            slow_to_scan: Vec::new(),
             stalled: Vec::new(),
             unanswered: Vec::new(),
             misses_folds: Vec::new(),
@@ -492,7 +495,11 @@ impl Cluster {
     }
 
     fn sleeps_over(&self, id: NodeId, op: &StoreOp) -> bool {
-        let is_slow = self.slow_to_load.contains(&id) && matches!(op, StoreOp::Get { .. });
+        let is_slow = match op {
+            StoreOp::Get { .. } => self.slow_to_load.contains(&id),
+            StoreOp::Scan { is_background, .. } => !is_background && self.slow_to_scan.contains(&id),
+            _ => false,
+        };
         let is_stalled = self.stalled.contains(&id)
             && matches!(op, StoreOp::Commit { .. } | StoreOp::Apply(_) | StoreOp::ChangeLog(_));
         is_slow || is_stalled || (self.asleep.contains(&id) && !matches!(op, StoreOp::ChangeLog(_)))

@@ -4,7 +4,7 @@ use torc_core::base::id::{BucketId, NodeId, PartitionId};
 use torc_core::cluster::ring::Wanted;
 use torc_core::cluster::{Command, Copies, PartId, PlacementId, Stage};
 use torc_core::model::bucket::{Bucket, Conflict};
-use torc_core::model::command::{Options, PutContext};
+use torc_core::model::command::{self, List, Options, PutContext};
 use torc_core::model::outcome::{Cause, Certainty, Failure, Outcome};
 use torc_core::model::quorum::QuorumSize;
 use torc_core::model::storage::{DiskSpace, StoreHealth};
@@ -104,6 +104,37 @@ fn a_read_that_outlasts_a_move_at_the_sources_disk_asks_the_target() {
     let outcome = cluster.outcome(read);
     assert!(
         matches!(&outcome, Some(Outcome::Found(found)) if found.siblings.len() == 1),
+        "{outcome:?}"
+    );
+}
+
+/// The source has deleted its copy by the time that its disk scans. Its empty page must not make a quorum of one.
+#[test]
+fn a_scan_that_outlasts_a_move_at_the_sources_disk_does_not_count() {
+    let (mut cluster, [gives, a, b], takes) = cluster();
+    cluster.put(a, DEFAULT, "k", "v", None);
+    cluster.slow_to_scan = vec![gives, a, b];
+    let list = List {
+        bucket: DEFAULT,
+        key: "k".into(),
+        prefix: "".into(),
+        start: "".into(),
+        limit: 9,
+        options: Options {
+            read: Some(QuorumSize::One),
+            timeout_ms: Some(30_000),
+            ..Options::default()
+        },
+    };
+    let read = cluster.begin(gives, command::Command::List(list));
+    cluster.decide(goal(&[takes, a, b]));
+    cluster.run_until(|cluster| held(cluster, gives) == 0);
+    assert!(!cluster.is_answered(read));
+    cluster.wake();
+    cluster.run_for_ms(100);
+    let outcome = cluster.outcome(read);
+    assert!(
+        matches!(&outcome, Some(Outcome::Listed(page)) if page.items.len() == 1),
         "{outcome:?}"
     );
 }

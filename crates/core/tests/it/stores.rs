@@ -13,6 +13,7 @@ impl Cluster {
     pub fn wake(&mut self) {
         self.asleep.clear();
         self.slow_to_load.clear();
+        self.slow_to_scan.clear();
         for (id, token, op) in std::mem::take(&mut self.unanswered) {
             let reply = self.store(id, op);
             self.step(id, Input::Stored { token, reply });

@@ -35,12 +35,14 @@ pub(crate) struct ReadJob {
     pub awaited: u32,
     /// The store failed, so the whole read is refused.
     pub failed: bool,
-    /// The partition moved while a record was loading: the asker must ask the new replicas.
+    /// The partition moved while the store was reading: the asker must ask the new replicas.
     pub is_late: bool,
     /// For a range: records without a clock above this are left out.
     pub above: Hlc,
     /// The range, if the asker wants its *summary*: a digest of its records, perhaps with their keys or count.
     pub summarized: Option<Range>,
+    /// The range that the read scans, if the replica was complete there when it began.
+    scanned: Option<Range>,
     pub limit: AnswerLimit,
     /// Accounts for the memory that the read holds, except for records that writes hold too.
     pub charge: Charge,
@@ -57,6 +59,7 @@ impl ReadJob {
             is_late: false,
             above: Hlc::ZERO,
             summarized: None,
+            scanned: None,
             limit,
             charge,
         }
@@ -168,7 +171,9 @@ impl LocalReplica {
                 for key in keys {
                     self.record_bucket(id, &mut job, key, site);
                     if key.is_partition_head() {
-                        self.clock_scan(id, &mut job, site.routing.place_of(key), site);
+                        let place = site.routing.place_of(key);
+                        job.scanned = (!job.answer.rebuilding).then(|| site.routing.partitions().range(place));
+                        self.clock_scan(id, &mut job, place, site);
                     }
                     self.read_record(id, &mut job, key, site, cache);
                 }
@@ -231,6 +236,7 @@ impl LocalReplica {
         // The answer counts towards no quorum if a partition of the range has moved away or is incomplete here.
         job.answer.rebuilding =
             !site.routing.is_own_range(range) || !site.replica_states.are_complete(range, site.routing.partitions());
+        job.scanned = (!job.answer.rebuilding).then(|| range.clone());
         let clears: Vec<_> = self.cleared.of_range(range).collect();
         for (partition, at, commit) in clears {
             job.answer.cleared.push((partition, range.bucket, at));
@@ -366,8 +372,8 @@ impl LocalReplica {
         self.wait_for(id, job, is_unanswered.then_some(commit));
     }
 
-    /// Handles a record that the store has loaded. Unlike a page, it comes from no snapshot, so this checks again that
-    /// the replica still holds the whole place.
+    /// Handles a record that the store has loaded. It may have done so after a cleanup, so this checks again that the
+    /// replica still holds the whole place.
     pub(super) fn on_record(&mut self, id: JobId, key: RecordKey, reply: StoreReply, site: &mut Site) {
         let result = match reply {
             StoreReply::Record(record) => Ok(record),
@@ -416,8 +422,12 @@ impl LocalReplica {
         add(job);
         job.awaited = job.awaited.saturating_sub(1);
         if job.awaited == 0
-            && let Some(ReplicaJob::Read(job)) = self.jobs.remove(&id)
+            && let Some(ReplicaJob::Read(mut job)) = self.jobs.remove(&id)
         {
+            // A scan may have come after a cleanup too.
+            let partitions = site.routing.partitions();
+            job.is_late |=
+                (job.scanned.as_ref()).is_some_and(|range| !site.replica_states.are_complete(range, partitions));
             let asker = job.asker;
             if let Some(answer) = job.into_answer(site) {
                 asker.answer(answer, site);
