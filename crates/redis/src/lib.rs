@@ -26,6 +26,7 @@ pub mod rdb;
 mod tests;
 
 pub use backup::piece::Piece;
+pub use commands::scripts::eval::{script_name, script_source};
 pub use commands::table::{commands, find, wait_of};
 pub use deprecated::*;
 pub use execution::command_index::CommandIndex;

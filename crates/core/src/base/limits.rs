@@ -90,6 +90,10 @@ pub const STEP_RECORDS_MAX: u32 = 512;
 pub const CHAIN_STEPS_MAX: usize = 32;
 /// The most bytes of values and fields that a chain brings.
 pub const CHAIN_BYTES_MAX: usize = 16 << 10;
+/// The most bytes of a program's code, and of its reply.
+pub const PROGRAM_BYTES_MAX: usize = 8 << 20;
+/// The programs of one commit may work for about so many microseconds. They can't pause.
+pub(crate) const PROGRAM_WORK_US_MAX: usize = 20_000;
 /// Most records of a range that a replica summarizes for a listing or a count: a full page, in about a millisecond.
 pub const SUMMARY_RECORDS_MAX: u32 = 1_024;
 /// Most stored bytes of the fields that one step of a client's command names. A link takes an answer of this length

@@ -43,6 +43,12 @@ torc_txn::planted_bugs! {
     ChainRunsUndecided: Run("available"),
     /// A chain that is computed again answers fewer steps than its first attempt has written.
     ChainShrinks: Scenario("chains::a_chain_is_cut_short_when_it_is_computed_again"),
+    /// A program that fails or is cut short keeps what it has written.
+    FailedProgramWrites: Scenario("programs::a_transaction_needs_more_than_it_has_read"),
+    /// A program takes a field that was not read for one that is absent.
+    ProgramRunsUndecided: Scenario("programs::a_transaction_needs_more_than_it_has_read"),
+    /// A transaction that resets what it has read runs in its client's data centre, and not at the key's primary.
+    DrainRunsAnywhere: Scenario("programs::two_data_centres_drain_a_counter"),
     /// A node extends its share of a counter although it has lost the record since, and got it back from elsewhere.
     ShareExtendedAfterMove: Scenario("counters::a_share_comes_back_without_its_last_step"),
     /// Tombstone GC removes an expired counter without first making it a tombstone.

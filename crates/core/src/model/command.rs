@@ -335,6 +335,9 @@ impl Update {
     /// True if it reduces the data stored.
     #[must_use]
     pub(crate) fn frees_space(&self) -> bool {
+        if let Self::Program(program) = self {
+            return !program.adds;
+        }
         (self.steps().iter())
             .all(|step| matches!(step, Self::Del | Self::GetDel | Self::HashDel(_) | Self::SetRemove(_)))
     }

@@ -1,5 +1,7 @@
 //! Starts the operation for a command: here, or as a forward to the replica that should run it.
 
+use std::rc::Rc;
+
 use crate::available::coordinator::fold::Folding;
 use crate::available::coordinator::forward::Forwarding;
 use crate::available::coordinator::lifecycle::Meta;
@@ -14,6 +16,7 @@ use crate::base::time::Time;
 use crate::model::causality::ShareLimits;
 use crate::model::command::Command;
 use crate::model::key::RecordKey;
+use crate::model::keyspace::program::ProgramRunner;
 use crate::model::outcome::{Cause, Failure, Outcome};
 use crate::model::quorum::Replica;
 use crate::node::Node;
@@ -81,6 +84,11 @@ impl Node {
             return None;
         };
         Some(Meta { id, origin, deadline })
+    }
+
+    /// Lets this node run transactions and scripts on the keys of merging buckets. Without a runner it refuses them.
+    pub fn set_program_runner(&mut self, runner: Rc<dyn ProgramRunner>) {
+        self.site.program_runner = Some(runner);
     }
 
     /// Changes when the shares of counters are closed and folded: a simulated counter gets only a few.

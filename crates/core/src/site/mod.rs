@@ -33,6 +33,7 @@ pub(crate) mod merkle;
 pub(crate) mod missed;
 pub(crate) mod open_commit;
 pub(crate) mod peers;
+mod programs;
 pub(crate) mod recent_writes;
 mod relayed_writes;
 mod replica_requests;
@@ -43,6 +44,7 @@ pub(crate) mod step_aside;
 mod wide_reads;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::rc::Rc;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -58,6 +60,7 @@ use crate::model::bucket::{Bucket, Catalog, StorageClass};
 use crate::model::causality::{ContextLimits, ShareLimits};
 use crate::model::command::Command;
 use crate::model::key::RecordKey;
+use crate::model::keyspace::program::ProgramRunner;
 use crate::model::outcome::Outcome;
 use crate::model::quorum::Replica;
 use crate::model::storage::{Corruption, Generation, Meta, Range, ReplicaState, StoreHealth, StoreOp, StoredHole};
@@ -205,6 +208,7 @@ pub struct Site {
     pub context_limits: ContextLimits,
     /// When the shares of counters are closed and folded.
     pub share_limits: ShareLimits,
+    pub(crate) program_runner: Option<Rc<dyn ProgramRunner>>,
     /// The counters whose shares this node is folding.
     pub(crate) folding: BTreeSet<RecordKey>,
     pub(crate) failed_folds: FailedFolds,
@@ -287,6 +291,7 @@ impl Site {
             deaths,
             context_limits: ContextLimits::default(),
             share_limits: ShareLimits::default(),
+            program_runner: None,
             folding: BTreeSet::new(),
             failed_folds: FailedFolds::default(),
             long_context: None,

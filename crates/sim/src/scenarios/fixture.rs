@@ -374,9 +374,16 @@ impl Fixture {
     /// Sends a command, and waits for its outcome.
     #[track_caller]
     pub(crate) fn outcome_of(&mut self, host: usize, command: Command) -> Outcome {
-        let request = self.world.request(host, command).expect("the host runs");
-        self.until(|fixture| fixture.outcomes.contains_key(&request));
-        self.outcomes.remove(&request).expect("it was waited for")
+        let [outcome] = self.outcomes_of([(host, command)]);
+        outcome
+    }
+
+    /// Sends commands to their hosts at the same moment, and waits for all outcomes.
+    #[track_caller]
+    pub(crate) fn outcomes_of<const N: usize>(&mut self, commands: [(usize, Command); N]) -> [Outcome; N] {
+        let requests = commands.map(|(host, command)| self.world.request(host, command).expect("the host runs"));
+        self.until(|fixture| requests.iter().all(|request| fixture.outcomes.contains_key(request)));
+        requests.map(|request| self.outcomes.remove(&request).expect("it was waited for"))
     }
 
     /// Sends a Redis command to a consistent bucket.

@@ -27,6 +27,7 @@ mod old_disks;
 mod orders;
 mod paced_groups;
 mod pacing;
+mod programs;
 mod rebuilds;
 mod redis_port;
 mod relays;
@@ -180,6 +181,8 @@ const SCENARIOS: &[(&str, Scenario)] = named![
     pacing::a_move_shares_a_narrow_disk,
     pacing::a_move_shares_a_narrow_link,
     pacing::a_node_stalls_once,
+    programs::a_transaction_needs_more_than_it_has_read,
+    programs::two_data_centres_drain_a_counter,
     rebuilds::a_record_is_damaged_between_two_sources,
     rebuilds::the_only_complete_replica_is_unreadable,
     redis_port::a_database_is_first_used_on_slow_disks,

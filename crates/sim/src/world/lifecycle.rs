@@ -1,5 +1,7 @@
 //! Host lifecycle: how hosts start, stop, crash and pause.
 
+use std::rc::Rc;
+
 use torc_core::metadata::group::known;
 use torc_core::model::key::RecordKey;
 use torc_core::model::storage::{BootState, Corruption, DiskSpace, StoreError, StoreHealth, StoreReply};
@@ -7,6 +9,7 @@ use torc_core::node::Node;
 use torc_core::protocol::effect::{Input, Outbox};
 use torc_core::protocol::work::{PaceChange, Work};
 use torc_core::site::admission::AdmissionLimits;
+use torc_frontends::resp::RedisPrograms;
 
 use crate::excuses::Excuse;
 use crate::languages::journal::Journaling;
@@ -105,6 +108,7 @@ impl World {
         if let Some(plan) = &self.setup.merging {
             node.set_share_limits(plan.shares);
         }
+        node.set_program_runner(Rc::new(RedisPrograms::new(None)));
         if let Some(plan) = &self.setup.group {
             node.set_group_budget(plan.budget);
             node.set_group_bytes_max(plan.group_bytes_max);

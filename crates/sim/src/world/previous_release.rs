@@ -70,7 +70,7 @@ fn needed_feature(message: &Message) -> Option<u64> {
         | Message::RelayWrite(_)
         | Message::RelayedWrite(..) => Some(features::RELEASE_0_5),
         Message::Forward(forward) if let Command::Update(key) = &forward.command => {
-            matches!(key.update, Update::Chain(_)).then_some(features::RELEASE_0_5)
+            matches!(key.update, Update::Chain(_) | Update::Program(_)).then_some(features::RELEASE_0_5)
         }
         Message::ReadBatch(_) => Some(features::READ_BATCHES),
         Message::WriteBatch(_) => Some(features::WRITE_BATCHES),

@@ -27,7 +27,7 @@ use crate::base::time::{Hlc, Time};
 use crate::cluster;
 use crate::model::causality::{LwwRecord, Timestamp};
 use crate::model::command::{Command, UpdateKey};
-use crate::model::keyspace::{self, Chain, NextTimestamp, Want};
+use crate::model::keyspace::{self, Chain, NextTimestamp, Update, Want};
 use crate::model::outcome::{Answered, Failure, Outcome};
 use crate::model::quorum::{QuorumSize, Tally};
 use crate::model::storage::Space;
@@ -88,7 +88,7 @@ impl Updating {
         });
         // Increments add up whoever runs them, but would count twice if they were computed again.
         round.needs_primary = !command.update.is_increment();
-        round.is_repeatable = !command.update.is_increment() || active(Mutant::IncrementRecomputed);
+        round.is_repeatable = !command.update.counts() || active(Mutant::IncrementRecomputed);
         let reading = || Tally::of_read(&plan.replicas, read_size, site.routing.own_dc());
         validate::reachable(&plan, reading, strict, site)?;
         let want = keyspace::want_of(&command.update);
@@ -244,7 +244,8 @@ impl Updating {
         self.want = self.coalesced.want(keyspace::want_of(&self.command.update));
         let sources = Sources {
             // A fallback with a hint for one of the updates may lack what another needs.
-            replicas_alone: self.coalesced.is_company() || self.command.update.steps().len() > 1,
+            replicas_alone: self.coalesced.is_company()
+                || matches!(self.command.update, Update::Chain(_) | Update::Program(_)),
             ..Sources::quorum(self.command.options.strict)
         };
         let mut gathering = Box::new(Gathering::new(self.meta, self.plan.clone(), self.read_size, sources));
@@ -292,7 +293,7 @@ impl Updating {
         let Some(mut gathering) = self.gathered.take() else {
             return OperationProgress::Continue;
         };
-        if self.command.update.is_increment() {
+        if self.command.update.counts() {
             (gathering.records.iter()).for_each(|(key, record)| fold::ask_if_long(key, record, site));
         }
         let string_bytes = gathering.gathered.string_bytes();
@@ -306,6 +307,7 @@ impl Updating {
         if let Cow::Owned(before) = self.earlier.taken_back(&gathering.gathered) {
             gathering.gathered = before;
         }
+        let mut programs = site.programs_of(&self.command);
         let stamped = None;
         let mut timestamps = Timestamps { site, floor, stamped };
         let mut chain = Chain {
@@ -316,10 +318,13 @@ impl Updating {
             writes: BTreeMap::new(),
         };
         let conflict = self.plan.bucket.conflict;
-        let reply = chain.apply_steps(&self.command.update, conflict, coalesced.is_empty(), &mut timestamps);
-        self.share.set(reply);
+        let mut apply = |update: &Update, is_last| match (update, &mut programs) {
+            (Update::Program(program), Some(programs)) => programs.apply(program, &mut chain, &mut timestamps),
+            _ => chain.apply_steps(update, conflict, is_last, &mut timestamps),
+        };
+        self.share.set(apply(&self.command.update, coalesced.is_empty()));
         for update in coalesced {
-            let reply = chain.apply_steps(update.update(), conflict, false, &mut timestamps);
+            let reply = apply(update.update(), false);
             update.share.set(reply);
         }
         let writes = chain.writes;

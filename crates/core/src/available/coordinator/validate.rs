@@ -5,7 +5,9 @@ use std::sync::Arc;
 use smallvec::SmallVec;
 
 use crate::base::id::{BucketId, OpId};
-use crate::base::limits::{CONTENT_TYPE_BYTES_MAX, PAGE_ITEMS_MAX, PARTITION_KEY_BYTES_MAX, STEP_RECORDS_MAX};
+use crate::base::limits::{
+    CONTENT_TYPE_BYTES_MAX, PAGE_ITEMS_MAX, PARTITION_KEY_BYTES_MAX, PROGRAM_BYTES_MAX, STEP_RECORDS_MAX,
+};
 use crate::model::bucket::{Bucket, Conflict, Mode};
 use crate::model::causality::Value;
 use crate::model::command::{Options, Target};
@@ -163,7 +165,7 @@ pub(crate) fn lww_only(bucket: &Bucket, what: &str) -> Result<(), Failure> {
 /// Refuses an update that the bucket does not have.
 ///
 /// # Errors
-/// `WrongMode`, or `BadRequest` for a chain that no client makes.
+/// `WrongMode`, or `BadRequest` for a chain that no client makes, or a program that is too long.
 pub(crate) fn update(update: &Update, bucket: &Bucket) -> Result<(), Failure> {
     if let Update::Chain(steps) = update
         && !(update.fits_chain() && steps.0.iter().all(|step| step.may_chain(update)))
@@ -171,6 +173,12 @@ pub(crate) fn update(update: &Update, bucket: &Bucket) -> Result<(), Failure> {
         return Err(bad_request(
             "these updates can't run as one chain; send them one by one",
         ));
+    }
+    if let Update::Program(program) = update
+        && program.code.len() > PROGRAM_BYTES_MAX
+    {
+        let text = format!("a script with its arguments may have {PROGRAM_BYTES_MAX} bytes; pass less at a time");
+        return Err(bad_request(text));
     }
     if update.needs_merging() && bucket.conflict != Conflict::Merge {
         return Err(Failure::refused(Cause::WrongMode(format!(

@@ -36,6 +36,9 @@ pub(super) fn is_uniform(update: &Update) -> bool {
 }
 
 fn is_same_kind(one: &Update, other: &Update) -> bool {
+    if let (Update::Program(one), Update::Program(other)) = (one, other) {
+        return one.may_share(other);
+    }
     let sets_fields = |update| matches!(update, &Update::HashSet(_) | &Update::HashSetEach(_));
     let adds_members = |update| matches!(update, &Update::SetAdd(_) | &Update::SetAddEach(_));
     if (sets_fields(one) && sets_fields(other)) || (adds_members(one) && adds_members(other)) {
@@ -86,25 +89,43 @@ impl Chain<'_> {
         let mut replies = Vec::with_capacity(steps.len());
         let mut copied_bytes = 0;
         for step in steps {
-            let is_decided = read_for_step(step, self.gathered, self.wall, conflict).is_none();
-            if !(is_decided || active(Mutant::ChainRunsUndecided)) || copied_bytes > CHAIN_COPIED_BYTES_MAX {
+            if copied_bytes > CHAIN_COPIED_BYTES_MAX {
                 break;
             }
-            let highest = self.gathered.highest();
-            match self.apply(step, is_last && replies.len() + 1 == steps.len(), timestamps) {
-                Ok(reply) => replies.push(reply),
-                Err(cause) if replies.is_empty() => return Err(cause),
-                Err(_) => break,
+            match self.apply_step(step, conflict, is_last && replies.len() + 1 == steps.len(), timestamps) {
+                Some(Ok(reply)) => replies.push(reply),
+                Some(Err(cause)) if replies.is_empty() => return Err(cause),
+                Some(Err(_)) | None => break,
             }
-            // A step that has cleared the key has hidden the fields that were not read, too.
-            self.gathered.whole |= self
-                .gathered
-                .head
-                .as_ref()
-                .is_some_and(|head| head.cleared_at > highest);
             copied_bytes += self.gathered.string_bytes();
         }
         Ok(UpdateReply::Chain(Steps(replies)))
+    }
+
+    /// Applies an update whose named fields were read; `None` if it needs more of the key.
+    pub(super) fn apply_step(
+        &mut self,
+        step: &Update,
+        conflict: Conflict,
+        is_last: bool,
+        timestamps: &mut dyn NextTimestamp,
+    ) -> Option<Result<UpdateReply, Cause>> {
+        if read_for_step(step, self.gathered, self.wall, conflict).is_some() && !active(Mutant::ChainRunsUndecided) {
+            return None;
+        }
+        let highest = self.gathered.highest();
+        let reply = self.apply(step, is_last, timestamps);
+        // A step that has cleared the key has hidden the fields that were not read, too.
+        if self
+            .gathered
+            .head
+            .as_ref()
+            .is_some_and(|head| head.cleared_at > highest)
+        {
+            self.gathered.whole = true;
+            self.gathered.next = None;
+        }
+        Some(reply)
     }
 
     /// Applies the next update and returns its reply. `is_last`: no other update will see its result.

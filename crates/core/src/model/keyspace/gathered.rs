@@ -244,6 +244,7 @@ pub(crate) fn want_of(update: &Update) -> Want {
         }
         Update::Incr { .. } => Want::Fields(Vec::new()),
         Update::HashIncr { field, .. } => Want::Fields(vec![field.clone()]),
+        Update::Program(program) => Want::Fields(program.fields.clone()),
         Update::Chain(steps) if steps.0.iter().all(|step| want_of(step) == Want::Head) && is_uniform(update) => {
             Want::Head
         }
@@ -275,6 +276,7 @@ pub(crate) fn second_read(update: &Update, gathered: &Gathered, wall: Wall, conf
         | Update::Del
         | Update::Expire { .. }
         | Update::Persist => return None,
+        Update::Program(program) => return program.further_read(gathered, wall),
         Update::Chain(steps) => return read_for_step(steps.0.first()?, gathered, wall, conflict),
     };
     // A counter needs no total for this.

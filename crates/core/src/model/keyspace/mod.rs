@@ -7,6 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::base::limits::{CHAIN_BYTES_MAX, CHAIN_STEPS_MAX, PAGE_BYTES_MAX, SHORT_ANSWER_BYTES_MAX, STEP_RECORDS_MAX};
+use crate::base::mutants::{Mutant, active};
 use crate::base::time::Wall;
 use crate::model::causality::LwwRecord;
 
@@ -16,6 +17,7 @@ mod counters;
 pub(crate) mod gathered;
 mod head;
 pub(crate) mod listed;
+pub mod program;
 pub mod redis_key;
 pub(crate) mod update;
 pub(crate) mod view;
@@ -29,6 +31,7 @@ pub use gathered::Gathered;
 pub(crate) use gathered::{decides, range_of_key, records_wanted, second_read, want_of};
 pub(crate) use head::{field_value, length_of};
 pub use listed::fields_cleared_at;
+pub use program::Program;
 pub(crate) use update::NextTimestamp;
 pub use update::{Applied, apply};
 pub use view::view;
@@ -231,6 +234,9 @@ pub enum Update {
     /// ends before a step that is refused or needs a further read, and the client sends the rest again. If its first
     /// step is refused, that is the chain's outcome.
     Chain(Steps<Update>),
+    /// A transaction's commands on the key, or a script. It needs a merging bucket and the feature `RELEASE_0_5`, and
+    /// answers what its runner returns.
+    Program(Box<Program>),
 }
 
 /// The updates of a chain, or their replies: at most `CHAIN_STEPS_MAX`, and none of them a chain.
@@ -254,6 +260,12 @@ impl Update {
         (self.steps().iter()).all(|step| matches!(step, Self::Incr { .. } | Self::HashIncr { .. }))
     }
 
+    /// True if it may increment, and so would count twice if it were computed again.
+    #[must_use]
+    pub(crate) fn counts(&self) -> bool {
+        self.is_increment() || matches!(self, Self::Program(program) if program.counts)
+    }
+
     /// True if two updates can be steps of one chain, and keep the guarantees that each has alone: they run at the same
     /// replica, and may both be computed again, or neither.
     #[must_use]
@@ -273,12 +285,15 @@ impl Update {
     #[must_use]
     pub fn needs_merging(&self) -> bool {
         let is_of_set = |step: &Self| matches!(step, Self::SetAdd(_) | Self::SetAddEach(_) | Self::SetRemove(_));
-        self.steps().iter().any(|step| step.is_increment() || is_of_set(step))
+        matches!(self, Self::Program(_)) || self.steps().iter().any(|step| step.is_increment() || is_of_set(step))
     }
 
     /// True if it rewrites or hands out the old value. Two of these lose one another unless one replica runs both.
     #[must_use]
     pub(crate) fn needs_one_replica(&self) -> bool {
+        if let Self::Program(program) = self {
+            return program.drains && !active(Mutant::DrainRunsAnywhere);
+        }
         self.steps().iter().any(|step| {
             matches!(
                 step,
@@ -296,6 +311,7 @@ impl Update {
                 fields.len()
             }
             Self::Chain(steps) => steps.0.iter().map(Self::fields_named).sum(),
+            Self::Program(program) => program.fields.len(),
             other => usize::from(matches!(other, Self::HashIncr { .. })),
         }
     }
@@ -314,6 +330,7 @@ impl Update {
             }
             Self::HashIncr { field, .. } => field.len(),
             Self::Chain(steps) => steps.0.iter().map(Self::payload_bytes).sum(),
+            Self::Program(program) => program.code.len() + program.fields.iter().map(Bytes::len).sum::<usize>(),
             Self::Incr { .. } | Self::GetDel | Self::GetEx(_) | Self::Del | Self::Expire { .. } | Self::Persist => 0,
         }
     }
@@ -344,7 +361,7 @@ impl UpdateReply {
 
     /// The bytes of the strings in it.
     #[must_use]
-    pub(crate) fn value_bytes(&self) -> usize {
+    pub fn value_bytes(&self) -> usize {
         let bytes = |step: &Self| match step {
             Self::Value(Some(value)) => value.len(),
             _ => 0,

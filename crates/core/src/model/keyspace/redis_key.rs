@@ -159,6 +159,7 @@ impl RedisKey {
                 }
                 return Ok(UpdateReply::Chain(Steps(replies)));
             }
+            Update::Program(_) => return Err(Cause::BadRequest("the model runs no programs".into())),
             Update::Del => usize::from(std::mem::take(self).content.is_some()),
             Update::Expire { at, condition } => {
                 // No expiry counts as infinitely late.

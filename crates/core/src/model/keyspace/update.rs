@@ -108,7 +108,11 @@ pub fn apply(
         Update::SetAdd(members) => UpdateReply::Integer(key.set_add(members)?.into_iter().map(i64::from).sum()),
         Update::SetAddEach(members) => UpdateReply::Value(Some(key.set_add(members)?.into())),
         Update::SetRemove(members) => key.remove_fields(KeyKind::Set, members)?,
-        Update::Chain(_) => return Err(Cause::BadRequest("a chain can't be a step of another".into())),
+        Update::Chain(_) | Update::Program(_) => {
+            return Err(Cause::BadRequest(
+                "this node can't run a chain or a program here".into(),
+            ));
+        }
     };
     Ok(Applied {
         writes: key.writes,

@@ -9,7 +9,7 @@ use crate::base::id::{BucketId, ClientRequestId};
 use crate::base::time::Wall;
 use crate::model::causality::{ClientContext, Value, token};
 use crate::model::command::{Command, Options, Put, PutAction, PutContext, Target, Ttl, UpdateKey};
-use crate::model::keyspace::{ExpireIf, ExpiryChange, Update};
+use crate::model::keyspace::{ExpireIf, ExpiryChange, Program, Update};
 use crate::model::quorum::{DcId, QuorumSize};
 use crate::protocol::message::Forward;
 use crate::protocol::wire::{EncodeError, WireError, forward, lists, v1};
@@ -49,6 +49,7 @@ const UPDATE_SET_ADD: u32 = 14;
 const UPDATE_SET_ADD_EACH: u32 = 15;
 const UPDATE_SET_REMOVE: u32 = 16;
 const UPDATE_CHAIN: u32 = 17;
+const UPDATE_PROGRAM: u32 = 18;
 
 /// The prost form of a forwarded command.
 pub(super) fn pack(forward: &Forward) -> Result<v1::Forward, EncodeError> {
@@ -269,6 +270,19 @@ fn pack_update(update: &Update) -> v1::Update {
             packed.data = forward::pack_steps(steps);
             UPDATE_CHAIN
         }
+        Update::Program(program) => {
+            packed.data = program.code.clone();
+            packed.field_list = pack_names(&program.fields);
+            let flags = [
+                program.reads_all,
+                program.counts,
+                program.drains,
+                program.deletes,
+                program.adds,
+            ];
+            packed.program_flags = (0..).zip(flags).map(|(bit, is_set)| u32::from(is_set) << bit).sum();
+            UPDATE_PROGRAM
+        }
     };
     packed
 }
@@ -312,6 +326,19 @@ fn unpack_update(update: v1::Update) -> Result<Update, WireError> {
         },
         UPDATE_SET_ADD => Update::SetAdd(lists::items(&update.field_list)?),
         UPDATE_SET_ADD_EACH => Update::SetAddEach(lists::items(&update.field_list)?),
+        UPDATE_PROGRAM => {
+            let [reads_all, counts, drains, deletes, adds] =
+                std::array::from_fn(|bit| update.program_flags >> bit & 1 == 1);
+            Update::Program(Box::new(Program {
+                fields: lists::items(&update.field_list)?,
+                code: update.data,
+                reads_all,
+                counts,
+                drains,
+                deletes,
+                adds,
+            }))
+        }
         UPDATE_SET_REMOVE => Update::SetRemove(lists::items(&update.field_list)?),
         UPDATE_CHAIN if update.data.len() <= forward::FORWARD_BYTES_MAX => {
             Update::Chain(forward::unpack_steps(&update.data)?)

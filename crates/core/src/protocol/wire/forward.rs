@@ -10,7 +10,7 @@ use crate::base::packed::{Packed, enums, structs};
 use crate::base::time::{Hlc, Wall};
 use crate::model::causality::{ClientContext, Value};
 use crate::model::command::{Command, Options, Put, PutAction, PutContext, Target, Ttl, UpdateKey};
-use crate::model::keyspace::{ExpireIf, ExpiryChange, Steps, Update, UpdateReply};
+use crate::model::keyspace::{ExpireIf, ExpiryChange, Program, Steps, Update, UpdateReply};
 use crate::model::outcome::{Answered, Outcome, Written};
 use crate::model::quorum::QuorumSize;
 use crate::protocol::message::{Forward, ForwardReply};
@@ -32,6 +32,7 @@ structs! {
     Value { data content_type }
     Answered { answered n sloppy }
     Wall { 0 }
+    Program { code fields reads_all counts drains deletes adds }
 }
 
 enums! {
@@ -57,6 +58,7 @@ enums! {
         15 SetAddEach { 0 members }
         16 SetRemove { 0 members }
         17 Chain { 0 steps }
+        18 Program { 0 program }
     }
     UpdateReply { 1 Done { } 2 Integer { 0 number } 3 Value { 0 value } 17 Chain { 0 steps } }
 }

@@ -11,12 +11,14 @@ mod encoding;
 mod field;
 mod flush_all;
 mod gather;
+mod grouped;
 mod hash;
 mod hash_scan;
 mod items;
 mod joined;
 mod keyspace;
 mod named_fields;
+mod programs;
 mod random;
 mod string;
 mod transfer;
@@ -44,6 +46,7 @@ pub(crate) use count::Count;
 pub(crate) use encoding::Encoding;
 pub(crate) use flush_all::FlushAll;
 pub(crate) use gather::{Gather, Gathering};
+pub(crate) use grouped::{Grouped, QueuedCommand};
 pub(crate) use hash::AllFields;
 pub(crate) use hash::{Fields, HashPart};
 pub(crate) use hash_scan::HashScan;
@@ -51,6 +54,7 @@ pub(crate) use items::Items;
 pub(crate) use joined::Joined;
 pub(crate) use keyspace::Keyspace;
 pub(crate) use named_fields::{FieldPart, OneField};
+pub(crate) use programs::RunningProgram;
 pub(crate) use random::{RANDOM_FIELDS_MAX, RandomFields};
 pub(crate) use string::StringPart;
 pub(crate) use transfer::{Destination, Transfer};
@@ -133,6 +137,10 @@ pub(crate) enum Answer {
     Gather(Box<Gather>),
     /// Several updates of one key, each with a reply of its own.
     Joined(Box<Joined>),
+    /// EVAL and EVALSHA in a merging bucket.
+    Script(Box<RunningProgram>),
+    /// A part of a transaction in a merging bucket. The connection handles its outcomes.
+    Grouped(Box<Grouped>),
     /// TORC.GET. The seal signs the causal context in the reply, so that it fits only this key.
     Siblings(Box<Seal>),
     /// TORC.PUT, whose reply is the new context, signed likewise.
@@ -194,6 +202,9 @@ impl Answer {
         }
         if let Self::Joined(joined) = self {
             return Ok(joined.on(outcome, cx));
+        }
+        if let Self::Script(script) = self {
+            return script.on(outcome, cx);
         }
         if let Self::Count(count) = self {
             return count.on(outcome, cx);

@@ -4,7 +4,7 @@ use std::sync::LazyLock;
 
 use crate::resp::commands::all::{COMMANDS, OWN};
 use crate::resp::commands::call::Handler;
-use crate::resp::commands::{counters, databases, hashes, keys, scans, server, sets, strings};
+use crate::resp::commands::{counters, databases, hashes, keys, scans, scripts, server, sets, strings};
 use crate::resp::table::CommandSpec;
 
 /// The data commands that available buckets support.
@@ -39,6 +39,8 @@ static MERGING: &[(&str, Handler)] = &[
     ("sadd", sets::sadd), ("scard", sets::scard), ("sismember", sets::sismember),
     ("smembers", sets::smembers), ("smismember", sets::smismember), ("srandmember", sets::srandmember),
     ("srem", sets::srem), ("sscan", sets::sscan),
+    ("eval", scripts::eval), ("eval_ro", scripts::eval), ("evalsha", scripts::eval_sha),
+    ("evalsha_ro", scripts::eval_sha), ("script", scripts::script),
 ];
 
 /// The handler of a command; `None` if not every available bucket supports it.

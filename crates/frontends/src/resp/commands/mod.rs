@@ -21,6 +21,7 @@ mod other_clients;
 pub(crate) mod pubsub;
 pub(crate) mod redirects;
 pub(crate) mod scans;
+mod scripts;
 pub(crate) mod sentinel;
 pub(crate) mod server;
 pub(crate) mod sets;

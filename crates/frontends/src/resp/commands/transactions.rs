@@ -1,6 +1,6 @@
 //! MULTI, EXEC, DISCARD, WATCH. In a consistent bucket the queued commands go to the leader as one *job*, which is
 //! atomic and isolated. In an available bucket they run as a pipeline does, and other clients may read and write in
-//! between.
+//! between, except that a merging bucket runs those on one key as one update.
 
 use std::collections::LinkedList;
 use std::sync::Arc;

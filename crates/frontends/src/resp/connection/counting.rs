@@ -38,6 +38,13 @@ fn verdict_on(reply: &[u8]) -> Verdict {
     reply.strip_prefix(b"-").map_or(Verdict::Done, Verdict::of_redis_error)
 }
 
+fn verdict_of(reply: &Reply) -> Verdict {
+    match reply {
+        Reply::Error(line) => Verdict::of_redis_error(line),
+        _ => Verdict::Done,
+    }
+}
+
 /// Where the connection stood before a handler ran. It tells where the handler's reply has gone.
 #[derive(Clone, Copy)]
 pub(super) struct BeforeHandler {
@@ -123,13 +130,30 @@ impl Session {
         );
     }
 
+    /// Counts a command that has run in a group of its transaction.
+    pub(super) fn count_grouped(
+        &mut self,
+        spec: &CommandSpec,
+        args: Args<'_>,
+        reply: &Reply,
+        since_us: u64,
+        host: &dyn Host,
+    ) {
+        let operation = if spec.has(READ) {
+            Operation::Get
+        } else {
+            Operation::Update
+        };
+        self.count_request(operation, verdict_of(reply));
+        let bucket = self.last_bucket();
+        let shown = || (bucket, SlowCommand::shown(args.words(), args.len()));
+        let time_us = host.time_us().saturating_sub(since_us);
+        self.count(spec, time_us, ReplyKind::of_reply(spec, reply), host, shown);
+    }
+
     fn count_calls(&mut self, replies: &[Reply]) {
         for reply in replies {
-            let verdict = match reply {
-                Reply::Error(line) => Verdict::of_redis_error(line),
-                _ => Verdict::Done,
-            };
-            self.count_request(Operation::Call, verdict);
+            self.count_request(Operation::Call, verdict_of(reply));
         }
     }
 

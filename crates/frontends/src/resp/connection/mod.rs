@@ -20,6 +20,7 @@ mod pubsub;
 mod reading;
 mod reply_size;
 mod tracking;
+mod transactions;
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -201,7 +202,7 @@ impl Connection {
             match self.backlog.next() {
                 _ if self.is_closing => {}
                 Some(Step::Command(owned)) => self.dispatch(owned.args(), owned.weight(), host),
-                Some(Step::Queued(transaction)) => self.backlog.unpack_first(transaction),
+                Some(Step::Queued(transaction)) => self.unpack(transaction, host),
                 Some(Step::Reply(reply)) => self.answer(|writer| writer.out.extend_from_slice(&reply)),
                 Some(Step::EndOfSkip) => self.end_skip(),
                 Some(Step::Wait | Step::EndOfTransaction) | None => {}
@@ -364,6 +365,9 @@ impl Connection {
         let answer = std::mem::replace(&mut entry.answer, Answer::Silent);
         if let Answer::Job(run) = answer {
             return self.settle_job(*run, outcome, host);
+        }
+        if let Answer::Grouped(grouped) = answer {
+            return self.settle_groups(grouped, outcome, host);
         }
         let protocol = entry.protocol;
         let reply_length = entry.length;

@@ -2,6 +2,7 @@
 
 pub(crate) mod choice;
 mod counts;
+mod scripts;
 pub(crate) mod shared;
 pub(crate) mod transaction;
 pub(crate) mod watches;

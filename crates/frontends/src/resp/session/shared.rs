@@ -8,6 +8,7 @@ use crate::resp::host::redirects::Redirects;
 use crate::resp::mailbox::Mailboxes;
 use crate::resp::mutex::lock;
 use crate::resp::pubsub::channels::Channels;
+use crate::resp::session::scripts::LoadedScripts;
 use crate::resp::statistics::Statistics;
 use crate::resp::tracking::Tracker;
 
@@ -20,6 +21,7 @@ pub struct Shared {
     /// The node's request counts, which the other protocols add to as well.
     pub requests: RequestCounts,
     pub tracker: Arc<Tracker>,
+    pub(crate) scripts: Mutex<LoadedScripts>,
     findings: Mutex<Arc<Published>>,
 }
 
@@ -33,6 +35,7 @@ impl Shared {
             statistics: Statistics::default(),
             requests: RequestCounts::default(),
             tracker: Arc::default(),
+            scripts: Mutex::default(),
             findings: Mutex::default(),
         }
     }

@@ -12,6 +12,7 @@ mod node;
 mod options;
 mod order;
 mod parts;
+mod programs;
 mod protocol;
 mod pubsub;
 mod readonly;

@@ -51,8 +51,11 @@ impl World {
     /// A node with these buckets.
     pub(crate) fn of(buckets: Vec<Bucket>) -> Self {
         let catalog = Arc::new(Catalog::new(buckets.clone()));
+        let mut node = TestNode::new(1, 4, buckets);
+        node.core
+            .set_program_runner(std::rc::Rc::new(crate::resp::RedisPrograms::new(None)));
         Self {
-            node: TestNode::new(1, 4, buckets),
+            node,
             catalog,
             seals: Seals::new("a long and secret text", ""),
             answers_now: true,

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use torc_txn::scripts::{self, Shelf};
 
-use crate::commands::scripts::run::{Invocation, examine};
+use crate::commands::scripts::run::{Invocation, examine, only_reads};
 use crate::commands::scripts::shebang::{split_shebang, value_of};
 use crate::commands::scripts::texts::sha_of;
 use crate::commands::scripts::{NOT_BUSY, is_flush_mode, unknown_subcommand};
@@ -80,6 +80,21 @@ async fn load(tx: &Tx, text: &Bytes) -> Result<Reply> {
         }
     }
     Ok(Reply::Bulk(sha))
+}
+
+/// A script's Lua source, and whether it may only read. `is_read_only` says that its command is `EVAL_RO` or
+/// `EVALSHA_RO`.
+///
+/// # Errors
+/// The script is too long, its shebang is wrong, or that declares writes which the command forbids.
+pub fn script_source(text: &Bytes, is_read_only: bool) -> std::result::Result<(Bytes, bool), Error> {
+    let (flags, lua) = split(text)?;
+    Ok((lua, only_reads(flags, is_read_only)?))
+}
+
+/// The name of a script: its SHA-1 in hexadecimal.
+pub fn script_name(text: &[u8]) -> Bytes {
+    sha1_smol::Sha1::from(text).digest().to_string().into()
 }
 
 /// Splits a script into the flags of its shebang, if it has one, and its Lua source.

@@ -1,7 +1,7 @@
 //! Scripts and functions (`docs/guide/scripts.md`). Their texts are records that FLUSHDB spares, so every leader has
 //! them.
 
-mod eval;
+pub(crate) mod eval;
 mod functions;
 pub(crate) mod libraries;
 mod node_commands;

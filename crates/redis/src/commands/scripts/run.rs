@@ -73,12 +73,7 @@ impl<'a> Invocation<'a> {
         text: Bytes,
         flags: Option<Flags>,
     ) -> Result<Reply> {
-        let is_read_only = flags.map_or(self.is_read_only, Flags::is_read_only);
-        if self.is_read_only && !is_read_only {
-            return Err(Error::fixed(
-                "ERR Can not execute a script with write flag using *_ro command.",
-            ));
-        }
+        let is_read_only = only_reads(flags, self.is_read_only)?;
         let task = Task {
             goal,
             text,
@@ -90,6 +85,17 @@ impl<'a> Invocation<'a> {
         };
         Ok(drive(tx, task, is_read_only).await?.reply)
     }
+}
+
+/// Whether a script may only read, by its flags or else by its command.
+pub(crate) fn only_reads(flags: Option<Flags>, is_read_only_command: bool) -> Result<bool> {
+    let is_read_only = flags.map_or(is_read_only_command, Flags::is_read_only);
+    if is_read_only_command && !is_read_only {
+        return Err(Error::fixed(
+            "ERR Can not execute a script with write flag using *_ro command.",
+        ));
+    }
+    Ok(is_read_only)
 }
 
 /// Compiles a script, or finds the functions of a library.

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use crate::harness::{Cluster, Reply, Settings, done, eventually, torc};
 
 /// Three nodes whose database 2 is the merging bucket `votes`.
-fn with_votes() -> Cluster {
+pub(super) fn with_votes() -> Cluster {
     let cluster = Cluster::start(&Settings {
         buckets: &[("votes", r#"{"conflict":"merge"}"#)],
         ..Settings::default()

@@ -3,4 +3,5 @@
 mod commands;
 mod data;
 mod data_centres;
+mod programs;
 mod restarts;

@@ -238,12 +238,9 @@ fn updates() -> impl Strategy<Value = Update> {
     ]
 }
 
+/// The steps are of any kinds, as those of a program are.
 fn updates_or_chains() -> impl Strategy<Value = Update> {
-    let chains = proptest::collection::vec(updates(), 1..8).prop_map(|mut steps| {
-        let first = steps[0].clone();
-        steps.retain(|step| step.may_chain(&first));
-        Update::Chain(Steps(steps))
-    });
+    let chains = proptest::collection::vec(updates(), 1..8).prop_map(|steps| Update::Chain(Steps(steps)));
     prop_oneof![updates(), chains]
 }
 

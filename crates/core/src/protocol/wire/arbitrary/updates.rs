@@ -4,11 +4,24 @@ use proptest::prelude::*;
 
 use crate::base::time::Wall;
 use crate::model::causality::arbitrary::bytes;
-use crate::model::keyspace::{ExpireIf, ExpiryChange, Steps, Update};
+use crate::model::keyspace::{ExpireIf, ExpiryChange, Program, Steps, Update};
 
 pub(super) fn update() -> impl Strategy<Value = Update> {
     let chain = prop::collection::vec(step(), 0..4).prop_map(|steps| Update::Chain(Steps(steps)));
-    prop_oneof![8 => step(), 1 => chain]
+    let program =
+        (bytes(), prop::collection::vec(bytes(), 0..4), any::<[bool; 5]>()).prop_map(|(code, fields, flags)| {
+            let [reads_all, counts, drains, deletes, adds] = flags;
+            Update::Program(Box::new(Program {
+                code,
+                fields,
+                reads_all,
+                counts,
+                drains,
+                deletes,
+                adds,
+            }))
+        });
+    prop_oneof![8 => step(), 1 => chain, 1 => program]
 }
 
 fn step() -> impl Strategy<Value = Update> {

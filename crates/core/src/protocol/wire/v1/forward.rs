@@ -98,6 +98,8 @@ pub(in crate::protocol::wire) struct Update {
     pub(in crate::protocol::wire) field_list: Bytes,
     #[prost(sint64, tag = "9")]
     pub(in crate::protocol::wire) increment: i64,
+    #[prost(uint32, tag = "10")]
+    pub(in crate::protocol::wire) program_flags: u32,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
