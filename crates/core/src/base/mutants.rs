@@ -43,6 +43,14 @@ torc_txn::planted_bugs! {
     ChainRunsUndecided: Run("available"),
     /// A chain that is computed again answers fewer steps than its first attempt has written.
     ChainShrinks: Scenario("chains::a_chain_is_cut_short_when_it_is_computed_again"),
+    /// New fields of an expired hash hide all others up to the present.
+    HashClearedAtPresent: Scenario("cleared_hashes::two_replicas_fill_an_expired_hash_again"),
+    /// New fields of an expired hash hide the old ones only up to its expiry, although one has a later clock.
+    ExpiredFieldsUnscanned: Scenario("cleared_hashes::a_fast_clock_has_written_a_field"),
+    /// The fields of an expired hash are cleared although its next life has arrived since its head was read.
+    ScanTakesNextLife: Scenario("cleared_hashes::the_next_life_of_a_hash_arrives_during_a_write"),
+    /// A `DEL` is stamped above a hash's first fields only, although their clock is far ahead.
+    DeleteIgnoresFastClock: Scenario("cleared_hashes::a_fast_clock_has_written_a_field"),
     /// A program that fails or is cut short keeps what it has written.
     FailedProgramWrites: Scenario("programs::a_transaction_needs_more_than_it_has_read"),
     /// A program takes a field that was not read for one that is absent.

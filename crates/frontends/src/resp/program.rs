@@ -92,14 +92,14 @@ impl Effect {
     }
 
     /// True if its reply has a value. That of an increment is one.
-    fn reads(self) -> bool {
+    pub(crate) fn reads(self) -> bool {
         matches!(
             self,
             Self::Reads | Self::Counts | Self::CountsField | Self::Rewrites | Self::Takes | Self::Renews
         )
     }
 
-    fn resets(self) -> bool {
+    pub(crate) fn resets(self) -> bool {
         matches!(
             self,
             Self::Sets | Self::Removes | Self::Deletes | Self::Rewrites | Self::Takes
@@ -107,12 +107,14 @@ impl Effect {
     }
 }
 
-/// The program of a transaction's commands on one key, each of which has an [effect](effect_of).
-pub(crate) fn of_transaction<'a>(commands: impl Iterator<Item = (&'a str, Args<'a>)>) -> Program {
+/// The program of a transaction's commands on one key, each of which has an [effect](effect_of), and whether it
+/// resets a value that it has read.
+pub(crate) fn of_transaction<'a>(commands: impl Iterator<Item = (&'a str, Args<'a>)>) -> (Program, bool) {
     let mut program = Program::default();
     let mut code = vec![CodeKind::Transaction as u8];
     let mut has_read = false;
     let mut has_read_all = false;
+    let mut resets_read = false;
     let mut fields_read = BTreeSet::new();
     for (name, args) in commands {
         let (effect, fields) = shape_of(name, args).expect("a program has only commands that it can run");
@@ -128,7 +130,9 @@ pub(crate) fn of_transaction<'a>(commands: impl Iterator<Item = (&'a str, Args<'
             fields_read.extend(named.iter().cloned());
         }
         let meets_read = named.is_empty() || has_read_all || named.iter().any(|field| fields_read.contains(field));
-        program.drains |= effect.resets() && has_read && meets_read;
+        resets_read |= effect.resets() && has_read && meets_read;
+        // HLEN and then DEL drain a count.
+        program.drains |= resets_read || (program.reads_all && effect == Effect::Deletes);
         program.reads_all |= fields == Fields::All;
         program.fields.extend(named);
         program.counts |= matches!(effect, Effect::Counts | Effect::CountsField);
@@ -138,7 +142,7 @@ pub(crate) fn of_transaction<'a>(commands: impl Iterator<Item = (&'a str, Args<'
     program.fields.sort_unstable();
     program.fields.dedup();
     program.code = code.into();
-    program
+    (program, resets_read)
 }
 
 /// The program of a script with these words: its name, its source and its arguments.

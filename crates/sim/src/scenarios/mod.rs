@@ -7,6 +7,7 @@ mod backup_tasks;
 mod batches;
 mod bulk;
 mod chains;
+mod cleared_hashes;
 mod clock_steps;
 mod clock_ties;
 mod copies;
@@ -87,6 +88,9 @@ const SCENARIOS: &[(&str, Scenario)] = named![
     bulk::an_import_shares_a_narrow_link,
     bulk::an_import_waits_for_slow_syncs,
     chains::a_chain_is_cut_short_when_it_is_computed_again,
+    cleared_hashes::a_fast_clock_has_written_a_field,
+    cleared_hashes::the_next_life_of_a_hash_arrives_during_a_write,
+    cleared_hashes::two_replicas_fill_an_expired_hash_again,
     clock_steps::a_node_crashes_after_a_step_back,
     clock_steps::all_clocks_step,
     clock_steps::all_nodes_crash_after_a_write_to_one,

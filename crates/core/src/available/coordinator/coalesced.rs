@@ -88,16 +88,9 @@ impl CoalescedFate {
 /// An update that has joined a leader.
 #[derive(Debug)]
 pub(crate) struct CoalescedUpdate {
-    waiting: WaitingUpdate,
+    pub waiting: WaitingUpdate,
     /// This update's own reply.
     pub share: CoalescedFate,
-}
-
-impl CoalescedUpdate {
-    #[must_use]
-    pub(crate) fn update(&self) -> &Update {
-        &self.waiting.command.update
-    }
 }
 
 /// The updates that have joined one leader, in order.
@@ -137,14 +130,9 @@ impl CoalescedUpdates {
     /// Extends `want` to what all the updates need.
     #[must_use]
     pub(crate) fn want(&self, mut want: Want) -> Want {
-        let coalesced = self.coalesced.iter().map(CoalescedUpdate::update);
-        for update in self
-            .chosen
-            .iter()
-            .map(|waiting| &waiting.command.update)
-            .chain(coalesced)
-        {
-            keyspace::add_want(&mut want, update);
+        let coalesced = self.coalesced.iter().map(|update| &update.waiting);
+        for waiting in self.chosen.iter().chain(coalesced) {
+            keyspace::add_want(&mut want, &waiting.command.update);
         }
         want
     }

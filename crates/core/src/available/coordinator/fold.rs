@@ -93,11 +93,7 @@ fn old_below(site: &Site) -> Hlc {
 }
 
 fn replicas(place: Place, site: &Site) -> SmallVec<[NodeId; 6]> {
-    site.routing
-        .replicas(place)
-        .iter()
-        .map(|replica| replica.node)
-        .collect()
+    SmallVec::from_iter(site.routing.replicas(place).iter().map(|replica| replica.node))
 }
 
 /// The nodes that may keep hints of a partition. A replica may have been a fallback.

@@ -112,53 +112,24 @@ fn highest_clear(clears: &[(PartitionId, BucketId, Hlc)], place: Place) -> Hlc {
     of_place.map_or(Hlc::ZERO, |clear| clear.2)
 }
 
-/// The partitions that a read is about.
-#[derive(Debug)]
-pub(crate) struct ReadPlaces {
-    partitions: Partitions,
-    first: PartitionId,
-    last: PartitionId,
-    bucket: BucketId,
-}
-
-impl ReadPlaces {
-    #[must_use]
-    pub(crate) fn of(want: &ReadWant, partitions: Partitions) -> Option<Self> {
-        let (first, last, bucket) = match want {
-            ReadWant::Records { keys, .. } => {
-                let (partition, bucket) = partitions.place_of(keys.first()?);
-                (partition, partition, bucket)
-            }
-            ReadWant::Range { range, .. } => {
-                let (first, last) = partitions.touched(range)?;
-                (first, last, range.bucket)
-            }
-        };
-        Some(Self {
-            partitions,
-            first,
-            last,
-            bucket,
-        })
-    }
-
-    /// The clears of these partitions, as records to send.
-    #[must_use]
-    pub(crate) fn clears(&self, answers: &[(NodeId, ReadAnswer)]) -> Records {
-        let is_asked = |clear: &&(PartitionId, BucketId, Hlc)| {
-            (self.first..=self.last).contains(&clear.0) && clear.1 == self.bucket
-        };
-        let mut highest: BTreeMap<PartitionId, Hlc> = BTreeMap::new();
-        for clear in answers.iter().flat_map(|(_, answer)| &answer.cleared).filter(is_asked) {
-            let at = highest.entry(clear.0).or_default();
-            *at = (*at).max(clear.2);
+/// The highest clears of the partitions that a read is about, as records to send.
+pub(super) fn clears_of(want: &ReadWant, answers: &[(NodeId, ReadAnswer)], partitions: Partitions) -> Records {
+    let is_asked = |place: Place| match want {
+        ReadWant::Records { keys, .. } => keys.first().is_some_and(|key| partitions.place_of(key) == place),
+        ReadWant::Range { range, .. } => {
+            let touched = partitions.touched(range);
+            place.1 == range.bucket && touched.is_some_and(|(first, last)| (first..=last).contains(&place.0))
         }
-        let head = |(partition, cleared_at)| {
-            let key = self.partitions.head((partition, self.bucket));
-            (key, Arc::new(Record::partition_head(cleared_at)))
-        };
-        highest.into_iter().map(head).collect()
+    };
+    let mut highest: BTreeMap<Place, Hlc> = BTreeMap::new();
+    for &(partition, bucket, at) in answers.iter().flat_map(|(_, answer)| &answer.cleared) {
+        if is_asked((partition, bucket)) {
+            let known = highest.entry((partition, bucket)).or_default();
+            *known = at.max(*known);
+        }
     }
+    let head = |(place, cleared_at)| (partitions.head(place), Arc::new(Record::partition_head(cleared_at)));
+    highest.into_iter().map(head).collect()
 }
 
 /// An empty record of the bucket's kind, which replaces a damaged one of which no replica holds anything.

@@ -11,6 +11,7 @@ use crate::site::local::RunsAt;
 
 pub(crate) mod batch;
 pub(crate) mod busy_replicas;
+pub(crate) mod clock_scan;
 pub(crate) mod coalesced;
 pub(crate) mod comparison;
 pub(crate) mod count_fields;

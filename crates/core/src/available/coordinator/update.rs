@@ -12,6 +12,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use smallvec::SmallVec;
 
+use crate::available::coordinator::clock_scan::ClockScan;
 use crate::available::coordinator::coalesced::{CoalescedFate, CoalescedUpdates};
 use crate::available::coordinator::fold;
 use crate::available::coordinator::lifecycle::{Meta, OperationProgress, Started};
@@ -70,6 +71,7 @@ enum Stage {
     /// The update waits, because another replica is about to become the primary.
     Held,
     Reading,
+    Scanning(Box<ClockScan>),
     Writing,
 }
 
@@ -143,6 +145,10 @@ impl Updating {
                     return OperationProgress::Continue;
                 };
                 let state = gathering.on(event, &self.want, site);
+                self.on_read(state, site)
+            }
+            (Stage::Scanning(scan), event) => {
+                let state = scan.on(event, site);
                 self.on_read(state, site)
             }
             (Stage::Writing, event) => {
@@ -263,24 +269,35 @@ impl Updating {
                 }
                 self.fail(Failure::refused(cause), site)
             }
-            RoundState::Ready => {
-                if let Some(gathering) = &mut self.gathered
-                    && let seen = self.earlier.taken_back(&gathering.gathered)
-                    && let Some(want) = keyspace::second_read(
-                        &self.command.update,
-                        &seen,
-                        site.expiry_wall(),
-                        self.plan.bucket.conflict,
-                    )
-                    && self.want != want
-                {
-                    let state = gathering.compare(&want, site);
-                    self.want = want;
-                    return self.on_read(state, site);
-                }
-                self.compute(site)
-            }
+            RoundState::Ready => self.read_further(site),
         }
+    }
+
+    /// Reads what else the update must know, and computes it once that is nothing.
+    fn read_further(&mut self, site: &mut Site) -> OperationProgress {
+        let gathering = self.gathered.as_mut().expect("the update has read");
+        let wall = site.expiry_wall();
+        if let Stage::Scanning(scan) = &self.stage {
+            if scan.has_live_head && gathering.gathered.is_expired(wall) && !active(Mutant::ScanTakesNextLife) {
+                return self.read(site);
+            }
+            gathering.gathered.pass_clocks(scan.highest, wall);
+            return self.compute(site);
+        }
+        let seen = self.earlier.taken_back(&gathering.gathered);
+        let state = match keyspace::second_read(&self.command.update, &seen, wall, self.plan.bucket.conflict) {
+            Some(want) if self.want != want => {
+                self.want = want;
+                gathering.compare(&self.want, site)
+            }
+            _ if keyspace::needs_all_clocks(&self.command.update, &self.want, &seen, wall, site.now.wall) => {
+                let (scan, state) = ClockScan::start(gathering, self.meta.deadline, site);
+                self.stage = Stage::Scanning(scan);
+                state
+            }
+            _ => return self.compute(site),
+        };
+        self.on_read(state, site)
     }
 
     /// Computes the new last-writer-wins registers (value, expiry, time of deletion) and asks the local replica to
@@ -324,8 +341,7 @@ impl Updating {
         };
         self.share.set(apply(&self.command.update, coalesced.is_empty()));
         for update in coalesced {
-            let reply = apply(update.update(), false);
-            update.share.set(reply);
+            update.share.set(apply(&update.waiting.command.update, false));
         }
         let writes = chain.writes;
         self.stamped = timestamps.stamped;

@@ -174,6 +174,11 @@ impl Gathering {
         }
     }
 
+    /// Another read of the same key, which knows nothing yet.
+    pub(crate) fn anew(&self) -> Self {
+        Self::new(self.meta, self.plan.clone(), self.r, self.sources)
+    }
+
     /// The record under the target's own name.
     pub(crate) fn own_record(&self) -> Option<&Arc<Record>> {
         let own = self.records.iter().find(|(key, _)| *key == self.plan.key);

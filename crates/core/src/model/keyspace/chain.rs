@@ -7,11 +7,11 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 
 use crate::base::mutants::{Mutant, active};
-use crate::base::time::Wall;
+use crate::base::time::{Hlc, Wall};
 use crate::model::bucket::Conflict;
 use crate::model::causality::{LwwRecord, Record, Shares};
 use crate::model::key::RecordKey;
-use crate::model::keyspace::gathered::read_for_step;
+use crate::model::keyspace::gathered::{deletes, read_for_step};
 use crate::model::keyspace::{Applied, Gathered, NextTimestamp, Steps, Update, UpdateReply, Want, apply, want_of};
 use crate::model::outcome::Cause;
 
@@ -25,7 +25,10 @@ const CHAIN_COPIED_BYTES_MAX: usize = 1 << 20;
 pub(crate) fn may_share(one: &Update, other: &Update) -> bool {
     match (is_uniform(one), is_uniform(other)) {
         (true, true) => is_same_kind(&one.steps()[0], &other.steps()[0]),
-        (false, false) => one.may_chain(other) && one.frees_space() == other.frees_space(),
+        (false, false) => {
+            let kind = |chain: &Update| (chain.frees_space(), deletes(chain, Wall(0)));
+            one.may_chain(other) && kind(one) == kind(other)
+        }
         _ => false,
     }
 }
@@ -114,14 +117,11 @@ impl Chain<'_> {
             return None;
         }
         let highest = self.gathered.highest();
+        let cleared_at = |gathered: &Gathered| gathered.head.as_ref().map_or(Hlc::ZERO, |head| head.cleared_at);
+        let before = cleared_at(self.gathered);
         let reply = self.apply(step, is_last, timestamps);
         // A step that has cleared the key has hidden the fields that were not read, too.
-        if self
-            .gathered
-            .head
-            .as_ref()
-            .is_some_and(|head| head.cleared_at > highest)
-        {
+        if cleared_at(self.gathered) > before && cleared_at(self.gathered) >= highest {
             self.gathered.whole = true;
             self.gathered.next = None;
         }

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 
 use crate::base::limits::SORT_KEY_BYTES_MAX;
+use crate::base::mutants::{Mutant, active};
 use crate::base::time::Hlc;
 use crate::model::causality::{Payload, Value};
 use crate::model::keyspace::gathered::field_sort_key;
@@ -73,8 +74,14 @@ impl Key<'_> {
         let mut head = registers_of(self.timestamps.stamp(), head_of(kind), None);
         if self.head.kind == Kind::Expired {
             // The new head cancels the expiry that hides the old fields, so `cleared_at` must hide them instead. The
-            // fields' own timestamps are stamped after this one.
-            cleared_at = head.timestamp.hlc;
+            // present would also hide what another data centre has added to the key's next life.
+            let expired_at = self.gathered.head.as_ref().and_then(|head| head.expiry_clock());
+            let old_up_to = self.gathered.highest().max(expired_at.unwrap_or_default());
+            cleared_at = if active(Mutant::HashClearedAtPresent) {
+                head.timestamp.hlc
+            } else {
+                old_up_to.min(head.timestamp.hlc)
+            };
             head.cleared_at = cleared_at;
         }
         self.write_head(head);

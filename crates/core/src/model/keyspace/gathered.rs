@@ -12,7 +12,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use smallvec::SmallVec;
 
-use crate::base::limits::{RECORD_BYTES_EXPECTED, SORT_KEY_BYTES_MAX, STEP_RECORDS_MAX};
+use crate::base::limits::{CLOCK_AHEAD_MS_MAX, RECORD_BYTES_EXPECTED, SORT_KEY_BYTES_MAX, STEP_RECORDS_MAX};
+use crate::base::mutants::{Mutant, active};
 use crate::base::time::{Hlc, Wall};
 use crate::model::bucket::Conflict;
 use crate::model::causality::{LwwRecord, Record};
@@ -39,7 +40,7 @@ pub struct Gathered {
     pub whole: bool,
     /// Where an unfinished range read continues.
     pub next: Option<Bytes>,
-    /// The highest clock of the fields that [`Self::pass_over`] has dropped.
+    /// The highest clock of the fields that were read and not kept.
     pub passed: Hlc,
 }
 
@@ -84,6 +85,19 @@ impl Gathered {
         self.passed = self.highest();
         self.fields.clear();
         self.head.as_ref().map_or(Hlc::ZERO, |head| head.cleared_at)
+    }
+
+    #[must_use]
+    pub(crate) fn is_expired(&self, wall: Wall) -> bool {
+        self.head.as_ref().is_some_and(|head| head.is_expired(wall))
+    }
+
+    /// Takes note of the highest clock of the fields that were not kept. The clock at which the key has expired counts
+    /// too, since its next life must begin above that.
+    pub(crate) fn pass_clocks(&mut self, highest: Hlc, wall: Wall) {
+        let expired = self.head.as_ref().filter(|head| head.is_expired(wall));
+        let expired_at = expired.and_then(|head| head.expiry_clock());
+        self.passed = self.passed.max(highest).max(expired_at.unwrap_or_default());
     }
 
     /// True if the head says that the key is a hash or a set. Then any field that shows decides what it is.
@@ -294,14 +308,40 @@ pub(crate) fn second_read(update: &Update, gathered: &Gathered, wall: Wall, conf
     (!decides(gathered, &Want::Head, wall)).then_some(want)
 }
 
+/// True if an update must know the highest clock of all the key's fields, because it hides them by a clock. A delete is
+/// stamped above them unless a clock was far ahead of `now`. New fields of an expired key hide the old ones only up to
+/// that clock, since later ones may be another data centre's.
+#[must_use]
+pub(crate) fn needs_all_clocks(update: &Update, read: &Want, gathered: &Gathered, wall: Wall, now: Wall) -> bool {
+    if gathered.is_expired(wall) {
+        // The read also has the fields of the updates that share it.
+        let names_fields = matches!(read, Want::Fields(fields) if !fields.is_empty());
+        return names_fields && !update.frees_space() && !active(Mutant::ExpiredFieldsUnscanned);
+    }
+    !gathered.whole
+        && !gathered.fields.is_empty()
+        && deletes(update, now)
+        && gathered.highest().wall().0 > now.0.saturating_add(CLOCK_AHEAD_MS_MAX)
+        && !active(Mutant::DeleteIgnoresFastClock)
+}
+
+/// True if the update may delete a hash or a set at this time.
+pub(super) fn deletes(update: &Update, wall: Wall) -> bool {
+    update.steps().iter().any(|step| match step {
+        Update::Program(program) => program.deletes,
+        Update::Expire { at, .. } => *at <= wall,
+        other => matches!(other, Update::Del),
+    })
+}
+
 /// What else to read for a step of a chain, of which the head and the named fields were read.
 #[must_use]
 pub(super) fn read_for_step(step: &Update, gathered: &Gathered, wall: Wall, conflict: Conflict) -> Option<Want> {
-    let deletes = matches!(step, Update::Del) || matches!(step, Update::Expire { at, .. } if *at <= wall);
     // A delete is stamped above the first fields, as it would be alone.
     let is_unread = || !gathered.whole && gathered.next.is_none();
-    let lacks_clocks =
-        deletes && is_unread() && matches!(Head::of(gathered, wall).kind, Kind::Collection(_) | Kind::NoHead);
+    let lacks_clocks = deletes(step, wall)
+        && is_unread()
+        && matches!(Head::of(gathered, wall).kind, Kind::Collection(_) | Kind::NoHead);
     let asks_existence = step.fields_named() == 0 && want_of(step) == Want::Head;
     if lacks_clocks || (asks_existence && !decides(gathered, &Want::Head, wall)) {
         return Some(Want::Head);

@@ -28,7 +28,7 @@ mod tests;
 pub use chain::Chain;
 pub(crate) use chain::{add_want, may_share};
 pub use gathered::Gathered;
-pub(crate) use gathered::{decides, range_of_key, records_wanted, second_read, want_of};
+pub(crate) use gathered::{decides, needs_all_clocks, range_of_key, records_wanted, second_read, want_of};
 pub(crate) use head::{field_value, length_of};
 pub use listed::fields_cleared_at;
 pub use program::Program;
@@ -80,6 +80,16 @@ impl Position {
         Self {
             parts: 16,
             ..Self::default()
+        }
+    }
+
+    /// As [`Self::with_budget`], from this record's name on. It leaves out the fields that `head` has cleared.
+    #[must_use]
+    pub(crate) fn continuing_at(from: Option<Bytes>, head: Option<Arc<LwwRecord>>) -> Self {
+        Self {
+            from,
+            head,
+            ..Self::with_budget()
         }
     }
 

@@ -31,7 +31,7 @@ const FIELD_BYTES: usize = 32;
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Program {
     pub code: Bytes,
-    /// The fields that it names.
+    /// The fields that it names, sorted.
     pub fields: Vec<Bytes>,
     /// All fields of a hash or a set are read.
     pub reads_all: bool,
@@ -92,13 +92,13 @@ impl Program {
             return read_for_step(&step, gathered, wall, Conflict::Merge);
         }
         let bytes = |(name, field): (&Bytes, &Arc<LwwRecord>)| FIELD_BYTES + name.len() + field.payload.bytes();
-        let has_room = gathered.fields.iter().map(bytes).sum::<usize>() <= FIELDS_BYTES_MAX;
-        has_room.then(|| {
-            Want::AllFields(Position {
-                from: gathered.next.clone(),
-                ..Position::with_budget()
-            })
-        })
+        let head = Head::of(gathered, wall);
+        let shown = gathered
+            .fields
+            .iter()
+            .filter(|(_, field)| head.field(Some(field)).is_some());
+        let has_room = shown.map(bytes).sum::<usize>() <= FIELDS_BYTES_MAX;
+        has_room.then(|| Want::AllFields(Position::continuing_at(gathered.next.clone(), gathered.head.clone())))
     }
 }
 
@@ -180,7 +180,9 @@ impl RunningKey<'_, '_> {
         *self.work_us += 1 + (gathered.string_bytes() + FIELD_BYTES * gathered.fields.len()) / BYTES_PER_US;
         let is_read = match want {
             Want::Head => true,
-            Want::Fields(fields) => fields.iter().all(|field| self.program.fields.contains(field)),
+            Want::Fields(fields) => fields
+                .iter()
+                .all(|field| self.program.fields.binary_search(field).is_ok()),
             Want::AllFields(_) => false,
         };
         self.is_undecided |= !is_read && !is_whole(gathered, self.chain.wall) && !active(Mutant::ProgramRunsUndecided);

@@ -12,7 +12,7 @@ use torc_redis::Reply;
 
 use crate::resp::answer::programs::RunningProgram;
 use crate::resp::host::scope::Scope;
-use crate::resp::program::{self, CodeReader, effect_of};
+use crate::resp::program::{self, CodeReader, Effect, effect_of};
 use crate::resp::session::Session;
 use crate::resp::table::CommandSpec;
 use crate::resp::wire::args::OwnedArgs;
@@ -35,7 +35,7 @@ struct Group {
     /// The indexes of its commands in the run.
     members: Vec<usize>,
     program: RunningProgram,
-    /// It resets what it has read, so run one by one its commands could lose another client's write.
+    /// It resets a value that it has read, so run one by one its commands could lose another client's write.
     drains: bool,
 }
 
@@ -72,18 +72,26 @@ impl Grouped {
     fn add_group(&mut self, key: Bytes, members: Vec<usize>, scope: Scope) {
         let commands = members.iter().map(|&index| &self.commands[index]);
         let commands = commands.map(|command| (command.spec.name, command.words.args()));
-        if !(commands.clone()).any(|(name, args)| effect_of(name, args).is_some_and(|effect| effect.writes())) {
+        let mut effects = commands.clone().filter_map(|(name, args)| effect_of(name, args));
+        if !effects.clone().any(Effect::writes) {
             return;
         }
-        let has_few_words = commands.clone().all(|(_, args)| args.len() <= CodeReader::WORDS_MAX);
-        let program = program::of_transaction(commands);
-        let drains = program.drains;
+        // A far too large group is not even looked at closely, since that would hold up the thread.
+        let sizes = members.iter().map(|&index| &self.commands[index].words);
+        let is_huge = sizes.clone().map(OwnedArgs::weight).sum::<usize>() > PROGRAM_BYTES_MAX
+            || sizes.clone().any(|words| words.args().len() > CodeReader::WORDS_MAX);
+        if is_huge {
+            if effects.any(Effect::reads) && effects.any(Effect::resets) {
+                self.fail(&members, &too_large());
+            }
+            return;
+        }
+        let (program, drains) = program::of_transaction(commands);
         // HLEN alone costs the same at any size, so only a drain is worth a read of all fields.
-        if program.reads_all && !drains {
+        if program.reads_all && !program.drains {
             return;
         }
-        if !has_few_words || program.fields.len() > STEP_RECORDS_MAX as usize || program.code.len() > PROGRAM_BYTES_MAX
-        {
+        if program.fields.len() > STEP_RECORDS_MAX as usize {
             if drains {
                 self.fail(&members, &too_large());
             }

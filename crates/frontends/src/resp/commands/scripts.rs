@@ -2,12 +2,14 @@
 //! its text travels with each call.
 
 use bytes::Bytes;
+use torc_core::access::Need;
 use torc_core::base::features;
 use torc_core::base::id::BucketId;
 use torc_core::model::command::UpdateKey;
 use torc_core::model::keyspace::Update;
 use torc_redis::{script_name, script_source};
 
+use crate::resp::access;
 use crate::resp::answer::{Answer, RunningProgram};
 use crate::resp::commands::call::{Call, CommandPlan};
 use crate::resp::mutex::lock;
@@ -20,7 +22,10 @@ pub(crate) fn eval(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     let text = call.args.bytes(1);
     let name = name_of(call, &text);
     let plan = run(call, &name, &text)?;
-    lock(&call.session.shared.scripts).keep(bucket, &name, &text);
+    // A client that may only read must not push out the scripts of others.
+    if access::has(call.host, Need::Write(&call.session.bucket(call.host.catalog())?.name)) {
+        lock(&call.session.shared.scripts).keep(bucket, &name, &text);
+    }
     Ok(plan)
 }
 

@@ -9,8 +9,8 @@ use torc_core::model::outcome::Outcome;
 use super::Connection;
 use super::backlog::Step;
 use crate::resp::answer::{Answer, Grouped, QueuedCommand};
-use crate::resp::commands::all;
 use crate::resp::commands::call::CommandPlan;
+use crate::resp::commands::{all, transactions};
 use crate::resp::host::scope::Scope;
 use crate::resp::host::{Host, Ticket};
 use crate::resp::program::effect_of;
@@ -30,6 +30,8 @@ impl Connection {
         while commands.len() < RUN_COMMANDS_MAX
             && let Some(args) = transaction.commands.front().map(|words| words.args())
             && let Some(spec) = all::find(args.at(0)).filter(|spec| effect_of(spec.name, args).is_some())
+            // The database may have got another bucket since EXEC. A command that is denied there is refused by itself.
+            && transactions::check(spec, args, None, &self.session, host).is_ok()
             && let Some(words) = transaction.pop()
         {
             commands.push(QueuedCommand {

@@ -64,7 +64,7 @@ impl RedisPrograms {
             effect_of(spec.name, args)?;
             named.push((spec.name, args));
         }
-        Some(of_transaction(named.into_iter()))
+        Some(of_transaction(named.into_iter()).0)
     }
 }
 

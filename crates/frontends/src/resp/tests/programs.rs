@@ -2,6 +2,7 @@
 //! and are tested on real processes.
 
 use proptest::prelude::*;
+use torc_core::access::{Identity, Rights};
 use torc_core::model::command::{Command, Options, UpdateKey};
 use torc_core::model::keyspace::{Program, Update};
 use torc_core::model::outcome::{Cause, Certainty, Failure, Outcome};
@@ -51,6 +52,7 @@ fn the_commands_on_one_key_take_one_request() {
             3,
         ),
         ("SADD s a, SCARD s", "*2|:1|:1|", 2),
+        ("SCARD s, DEL s", "*2|:1|:1|", 1),
     ] {
         assert_eq!(exec(&mut client, lines), (reply.into(), requests), "{lines}");
     }
@@ -117,6 +119,27 @@ fn a_drain_reads_many_pages_and_is_refused_beyond_its_bound() {
     );
     let (reply, _) = exec(&mut client, &format!("EXPIRE long 100, HDEL long {names}"));
     assert_eq!(reply, "*2|:1|:513|", "no drain, so the commands run one by one");
+}
+
+#[test]
+fn fields_that_were_deleted_do_not_count_against_a_drain() {
+    let mut client = merging(None);
+    fill(&mut client, "h", 700, 10_000);
+    assert_eq!(
+        exec(&mut client, "HLEN h, DEL h").0,
+        "*2|:700|:1|",
+        "a count that is too large runs alone"
+    );
+    client.script("HSET h z 1 => :1");
+    assert_eq!(exec(&mut client, "HKEYS h, DEL h").0, "*2|*1|$1|z|:1|");
+}
+
+#[test]
+fn a_group_does_not_run_without_its_grant() {
+    let mut client = merging(None);
+    client.ask("MULTI\r\nDBSIZE\r\nINCR n\r\nINCR n");
+    client.world.identity = Identity::keyless(Rights::Granted(Vec::new().into()));
+    assert_eq!(client.ask("EXEC").matches("\n-NO").count(), 3);
 }
 
 #[test]

@@ -16,7 +16,7 @@ use smallvec::SmallVec;
 
 use crate::available::coordinator::lifecycle::Meta;
 use crate::available::coordinator::long_answers::LongAnswers;
-use crate::available::coordinator::merged::{Merged, ReadPlaces, holds};
+use crate::available::coordinator::merged::{Merged, clears_of, holds};
 use crate::available::coordinator::read_round::write_back::WriteBack;
 use crate::available::coordinator::replica_choice::{Breadth, Spares, reachable, take_spares};
 use crate::available::coordinator::ring_mismatch::{OtherRing, never_comes};
@@ -52,8 +52,6 @@ pub(crate) struct ReadRound {
     attempt: Attempt,
     want: ReadWant,
     partitions: Partitions,
-    /// The partitions being read.
-    places: Option<ReadPlaces>,
     replicas: Replicas,
     /// The read quorum as requested, not as a count, since the count may change with the replicas.
     r: QuorumSize,
@@ -131,15 +129,13 @@ impl ReadRound {
         site: &mut Site,
     ) -> Self {
         let long_answers = LongAnswers::expected(&mut want, replicas.len(), site);
-        let partitions = site.routing.partitions();
         let op = meta.id;
         let number = 0;
         let epoch = Epoch::default();
         let mut round = Self {
             meta,
             attempt: Attempt { op, number, epoch },
-            partitions,
-            places: ReadPlaces::of(&want, partitions),
+            partitions: site.routing.partitions(),
             replicas: replicas.clone(),
             r,
             tally: Tally::of_read(replicas, r, site.routing.own_dc()),
@@ -398,8 +394,7 @@ impl ReadRound {
     }
 
     fn clears(&self) -> Records {
-        let places = self.places.as_ref();
-        places.map_or_else(Records::new, |places| places.clears(&self.answers))
+        clears_of(&self.want, &self.answers, self.partitions)
     }
 
     /// True if the reply may be given: further answers serve only read repair.
