@@ -9,7 +9,8 @@ use crate::model::keyspace::program::{ProgramCall, Programs};
 use crate::site::Site;
 
 impl Site {
-    /// What runs the programs of a commit that begins with this update. `None` for any other update, or without a runner.
+    /// What runs the programs of a commit that begins with this update. `None` for any other update, or without a
+    /// runner.
     #[inline]
     pub(crate) fn programs_of(&self, command: &UpdateKey) -> Option<Programs> {
         let (Update::Program(_), Some(runner)) = (&command.update, &self.program_runner) else {

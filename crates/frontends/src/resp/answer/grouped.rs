@@ -176,7 +176,7 @@ impl Grouped {
 fn too_large() -> String {
     format!(
         "TOOLARGE the transaction resets what it reads of a key, so it must run as one update, and nothing was written \
-         to that key. It may name {STEP_RECORDS_MAX} fields, read 4 MiB of them, and bring or return 8 MiB; work on fewer \
-         fields at a time"
+         to that key. It may name {STEP_RECORDS_MAX} fields, read 4 MiB of them, and bring or return 8 MiB; work on \
+         fewer fields at a time"
     )
 }

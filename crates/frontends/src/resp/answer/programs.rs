@@ -1,4 +1,4 @@
-//! The outcomes of [programs](crate::resp::program): of a script, and of the commands that a transaction has on one key.
+//! The outcomes of [programs](crate::resp::program): of a script, and of a transaction's commands on one key.
 
 use std::borrow::Cow;
 

@@ -1,5 +1,5 @@
-//! The scripts that this node's clients have loaded in merging buckets. They are only in its memory: a client that meets
-//! `-NOSCRIPT` at another node, or after a restart, loads its script again.
+//! The scripts that this node's clients have loaded in merging buckets. They are only in its memory: a client that
+//! meets `-NOSCRIPT` at another node, or after a restart, loads its script again.
 
 use std::collections::{BTreeMap, VecDeque};
 

@@ -1,6 +1,7 @@
 //! The test harness: one node with an in-memory store, and a client of it.
 
 use std::collections::VecDeque;
+use std::rc::Rc;
 use std::sync::Arc;
 
 use bytes::BytesMut;
@@ -18,6 +19,7 @@ use crate::resp::host::hash_cursors::HashCursors;
 use crate::resp::host::request::HostRequest;
 use crate::resp::host::scope::Scope;
 use crate::resp::host::{Host, ServerFacts, Ticket};
+use crate::resp::runner::RedisPrograms;
 use crate::test_node::TestNode;
 
 /// A cluster of one node, which is also the connection's `Host`. Submitted commands wait until the test runs them.
@@ -52,8 +54,7 @@ impl World {
     pub(crate) fn of(buckets: Vec<Bucket>) -> Self {
         let catalog = Arc::new(Catalog::new(buckets.clone()));
         let mut node = TestNode::new(1, 4, buckets);
-        node.core
-            .set_program_runner(std::rc::Rc::new(crate::resp::RedisPrograms::new(None)));
+        node.core.set_program_runner(Rc::new(RedisPrograms::new(None)));
         Self {
             node,
             catalog,

@@ -1,14 +1,16 @@
 //! Tests of transactions in a merging bucket, whose commands on one key run as one update. Scripts need an interpreter,
 //! and are tested on real processes.
 
+use proptest::collection::vec;
 use proptest::prelude::*;
+use proptest::sample::Index;
 use torc_core::access::{Identity, Rights};
 use torc_core::model::command::{Command, Options, UpdateKey};
 use torc_core::model::keyspace::{Program, Update};
 use torc_core::model::outcome::{Cause, Certainty, Failure, Outcome};
 
-use crate::resp::RedisPrograms;
 use crate::resp::host::scope::target;
+use crate::resp::runner::RedisPrograms;
 use crate::resp::tests::merging::merging;
 use crate::resp::tests::node::Client;
 
@@ -175,7 +177,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(60))]
 
     #[test]
-    fn transactions_answer_as_in_a_consistent_bucket(all in prop::collection::vec(prop::collection::vec(line(), 1..8), 1..8)) {
+    fn transactions_answer_as_in_a_consistent_bucket(all in vec(vec(line(), 1..8), 1..8)) {
         let mut client = merging(None);
         let replies = Vec::from_iter(all.iter().map(|lines| exec(&mut client, &lines.join(", ")).0));
         client.ask("SELECT 1");
@@ -193,8 +195,9 @@ proptest! {
 
     /// Only a peer with a bug sends such code.
     #[test]
-    fn damaged_code_fails_or_runs_but_stops_no_node(changes in prop::collection::vec(any::<(prop::sample::Index, u8)>(), 1..4)) {
-        let program = RedisPrograms::transaction(&[&["HSET", "k", "a", "1"], &["GET", "k"], &["EXPIRE", "k", "9"]]).unwrap();
+    fn damaged_code_fails_or_runs_but_stops_no_node(changes in vec(any::<(Index, u8)>(), 1..4)) {
+        let commands: [&[&str]; 3] = [&["HSET", "k", "a", "1"], &["GET", "k"], &["EXPIRE", "k", "9"]];
+        let program = RedisPrograms::transaction(&commands).unwrap();
         let mut code = program.code.to_vec();
         for (index, byte) in changes {
             *index.get_mut(&mut code) = byte;
