@@ -67,6 +67,10 @@ pub struct Settings {
     /// Time to live of writes that name none: seconds, or a time such as 1h [new buckets: none]
     #[arg(long, value_name = "TIME|none", value_parser = ttl)]
     ttl: Option<Ttl>,
+    /// In an available bucket, only whole values and counters get --ttl, or also hashes, sets and all other new keys
+    /// [new buckets: values]
+    #[arg(long, value_parser = ["values", "all"])]
+    ttl_for: Option<String>,
     /// Longest value [new buckets: 1MiB, or 2MiB with --api etcd]
     #[arg(long, value_name = "SIZE", value_parser = values::bytes::<u32>)]
     value_bytes_max: Option<u32>,
@@ -120,6 +124,7 @@ impl Settings {
             durability: self.durability.as_deref().map(Into::into),
             storage: self.storage.as_deref().map(Into::into),
             ttl: self.ttl,
+            ttl_for: self.ttl_for.as_deref().map(Into::into),
             value_bytes_max: self.value_bytes_max,
             siblings_max: self.siblings_max,
             bytes_max: self.bytes_max.map(|size| size.0),

@@ -108,6 +108,7 @@
  * @property {string} durability
  * @property {string} storage
  * @property {number | null} ttl
+ * @property {string} [ttl_for]
  * @property {number} value_bytes_max
  * @property {string} [api]
  * @property {number} [groups]

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use anyhow::Context;
 use serde::Deserialize;
 use torc_core::base::id::BucketId;
-use torc_core::model::bucket::{Api, Bucket, Conflict, Durability, Mode, PipelineOrder, Size, StorageClass};
+use torc_core::model::bucket::{Api, Bucket, Conflict, Durability, Mode, PipelineOrder, Size, StorageClass, TtlFor};
 use torc_core::model::quorum::QuorumSize;
 use twox_hash::XxHash3_64;
 
@@ -178,6 +178,7 @@ fn usual(id: u32, name: &str, mode: Mode, conflict: Conflict) -> Bucket {
         durability: Durability::Synced,
         storage: StorageClass::Disk,
         ttl_seconds: None,
+        ttl_for: TtlFor::Values,
         value_bytes_max: 1 << 20,
         siblings_max: 100,
         size: Size::default(),

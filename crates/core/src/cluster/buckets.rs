@@ -17,7 +17,7 @@ use crate::cluster::ring::Wanted;
 use crate::cluster::{Answer, Cluster, Command, Copies, Part, Placement, PlacementId, Refusal, tables_bucket};
 use crate::model::bucket::{
     Api, Bucket, Catalog, Conflict, Databases, Durability, Mode, PipelineOrder, Size, StorageClass, TABLES_BUCKET,
-    TABLES_BUCKET_ID,
+    TABLES_BUCKET_ID, TtlFor,
 };
 use crate::model::quorum::{DcId, QuorumSize, Replica};
 
@@ -128,6 +128,12 @@ pub enum Flaw {
     /// There would be more than `PLACEMENTS_MAX` placements.
     #[error("a cluster can have {PLACEMENTS_MAX} placements; create the bucket with the same copies as another one")]
     TooManyPlacements,
+    /// Release 0.4.0 could not read the setting.
+    #[error(
+        "the 'ttl_for' all needs release 0.5.0 in force; upgrade all nodes, and end a hold with `torc cluster upgrade \
+         finalize`"
+    )]
+    TtlForNotUpgraded,
 }
 
 /// Checks what must hold for every bucket.
@@ -198,6 +204,7 @@ pub fn check_etcd(bucket: &Bucket) -> Result<(), Flaw> {
     let settings = [
         ("groups", bucket.groups == 0),
         ("ttl", bucket.ttl_seconds.is_none()),
+        ("ttl_for", bucket.ttl_for == TtlFor::Values),
         ("bytes_max", bucket.size.bytes_max == 0),
         ("eviction", bucket.size == Size::default()),
         ("pipeline_order", bucket.pipeline_order == PipelineOrder::Connection),
@@ -338,6 +345,9 @@ impl Cluster {
         }
         if bucket.api == Api::Etcd && !self.has_feature(features::ETCD) {
             return Err(Flaw::EtcdNotUpgraded);
+        }
+        if bucket.ttl_for == TtlFor::All && !self.has_feature(features::RELEASE_0_5) {
+            return Err(Flaw::TtlForNotUpgraded);
         }
         Ok(())
     }

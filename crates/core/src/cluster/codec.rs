@@ -15,7 +15,9 @@ use crate::cluster::{
     Change, Cluster, Command, Copies, Course, GroupDescriptor, Member, Obstacle, Part, PartId, Phase, Placement,
     PlacementId, SlotGroup, Stage, Step,
 };
-use crate::model::bucket::{Api, Bucket, Conflict, Durability, Eviction, Mode, PipelineOrder, Size, StorageClass};
+use crate::model::bucket::{
+    Api, Bucket, Conflict, Durability, Eviction, Mode, PipelineOrder, Size, StorageClass, TtlFor,
+};
 use crate::model::quorum::QuorumSize;
 use crate::raft::MemberId;
 
@@ -33,6 +35,8 @@ const SPLIT: u64 = 1 << 34;
 const ORDERED_BY_KEY: u64 = 1 << 35;
 /// Added to the id of a bucket with [`Api::Etcd`].
 const OF_ETCD: u64 = 1 << 36;
+/// Added to the id of a bucket with [`TtlFor::All`].
+const TTL_FOR_ALL: u64 = 1 << 37;
 /// A member's flag: it was removed. The flags share the byte that every release has for `is_gone`.
 const GONE: u8 = 1;
 /// A member's flag: the name of its machine follows.
@@ -104,7 +108,8 @@ impl Packed for Bucket {
             + RESTORED * u64::from(is_restored)
             + SPLIT * u64::from(self.groups > 0)
             + ORDERED_BY_KEY * u64::from(self.pipeline_order == PipelineOrder::Key)
-            + OF_ETCD * u64::from(self.api == Api::Etcd);
+            + OF_ETCD * u64::from(self.api == Api::Etcd)
+            + TTL_FOR_ALL * u64::from(self.ttl_for == TtlFor::All);
         (u64::from(self.id.0) + flags).pack(out);
         (self.name.clone(), self.mode, self.n).pack(out);
         (self.r, self.w, self.conflict).pack(out);
@@ -124,7 +129,7 @@ impl Packed for Bucket {
     fn unpack(from: &mut Cursor<'_>) -> Result<Self, Malformed> {
         let first = u64::unpack(from)?;
         let id = BucketId(
-            (first & !(WITH_SIZE | RESTORED | SPLIT | ORDERED_BY_KEY | OF_ETCD))
+            (first & !(WITH_SIZE | RESTORED | SPLIT | ORDERED_BY_KEY | OF_ETCD | TTL_FOR_ALL))
                 .try_into()
                 .map_err(|_| Malformed)?,
         );
@@ -149,6 +154,10 @@ impl Packed for Bucket {
             0 => PipelineOrder::Connection,
             _ => PipelineOrder::Key,
         };
+        let ttl_for = match first & TTL_FOR_ALL {
+            0 => TtlFor::Values,
+            _ => TtlFor::All,
+        };
         Ok(Self {
             id,
             name,
@@ -161,6 +170,7 @@ impl Packed for Bucket {
             durability,
             storage,
             ttl_seconds,
+            ttl_for,
             value_bytes_max,
             siblings_max,
             size,
@@ -350,6 +360,19 @@ mod tests {
             ..Bucket::consistent(BucketId(5), "c")
         };
         let bytes = b"\x01\x85\x80\x80\x80\x80\x01\x01c\x02\x03\x06quorum\x06quorum\x02\x01\x01\x00\x80\x80\x40\x64";
+        assert_eq!(
+            (&to_bytes(1, &bucket)[..], from_bytes(1, bytes)),
+            (&bytes[..], Some(bucket))
+        );
+    }
+
+    #[test]
+    fn a_ttl_for_all_keys_has_these_bytes_for_ever() {
+        let bucket = Bucket {
+            ttl_for: TtlFor::All,
+            ..Bucket::consistent(BucketId(5), "c")
+        };
+        let bytes = b"\x01\x85\x80\x80\x80\x80\x04\x01c\x02\x03\x06quorum\x06quorum\x02\x01\x01\x00\x80\x80\x40\x64";
         assert_eq!(
             (&to_bytes(1, &bucket)[..], from_bytes(1, bytes)),
             (&bytes[..], Some(bucket))

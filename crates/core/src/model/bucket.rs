@@ -13,6 +13,7 @@ pub use torc_txn::{Eviction, Size};
 
 use crate::base::id::BucketId;
 use crate::base::limits::{DATABASES_MAX, SIBLINGS_BYTES_MAX, SIBLINGS_MAX, VALUE_BYTES_MAX};
+use crate::base::time::Wall;
 use crate::model::quorum::QuorumSize;
 
 /// The Redis databases whose buckets are called `db.2` to `db.15`.
@@ -102,6 +103,16 @@ pub enum PipelineOrder {
     Key,
 }
 
+/// Which writes to an available bucket get its default time to live. In a consistent bucket every new key gets it.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum TtlFor {
+    /// Writes of a whole value, and the increment that creates a counter.
+    #[default]
+    Values,
+    /// Those, and every other write that creates a key.
+    All,
+}
+
 /// Which protocols reach a bucket's records. It is fixed at creation.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum Api {
@@ -133,6 +144,7 @@ pub struct Bucket {
     pub storage: StorageClass,
     /// The default time to live, in seconds.
     pub ttl_seconds: Option<u64>,
+    pub ttl_for: TtlFor,
     /// Longest value, in bytes.
     pub value_bytes_max: u32,
     /// Most siblings that a client put may leave.
@@ -156,6 +168,15 @@ impl Bucket {
     #[must_use]
     pub(crate) fn siblings_bytes_max(&self) -> u64 {
         SIBLINGS_BYTES_MAX.max(2 * u64::from(self.value_bytes_max))
+    }
+
+    /// When a key expires that is created at `now` by a write which only [`TtlFor::All`] covers.
+    #[must_use]
+    pub(crate) fn expiry_of_new_key(&self, now: Wall) -> Option<Wall> {
+        match (self.ttl_for, self.ttl_seconds) {
+            (TtlFor::All, Some(seconds)) => Some(Wall(now.0.saturating_add(seconds.saturating_mul(1_000)))),
+            (TtlFor::Values, _) | (_, None) => None,
+        }
     }
 
     /// The bucket's name in status and metrics, which no other bucket has.
@@ -203,6 +224,7 @@ impl Bucket {
             durability: Durability::Synced,
             storage: StorageClass::Disk,
             ttl_seconds: None,
+            ttl_for: TtlFor::Values,
             value_bytes_max: VALUE_BYTES_MAX,
             siblings_max: SIBLINGS_MAX,
             size: Size::default(),

@@ -80,3 +80,50 @@ fn a_node_whose_clock_is_an_hour_behind_counts_from_its_peers_time() {
         }
     }
 }
+
+#[test]
+fn with_ttl_for_all_every_new_key_gets_the_buckets_ttl() {
+    let cluster = Cluster::start(&Settings {
+        buckets: &[
+            ("values", r#"{"conflict":"merge","ttl":1000}"#),
+            ("merge", r#"{"conflict":"merge","ttl":1000,"ttl_for":"all"}"#),
+            ("lww", r#"{"conflict":"lww","ttl":1000,"ttl_for":"all"}"#),
+            ("consistent", r#"{"mode":"consistent","ttl":1000,"ttl_for":"all"}"#),
+        ],
+        ..Settings::default()
+    });
+    let writes = [
+        "HSET k f 1",
+        "HSET k f 1 g 2",
+        "APPEND k 1",
+        "SETRANGE k 1 1",
+        "SET k 1 KEEPTTL",
+        "HINCRBY k f 1",
+        "SADD k 1",
+    ];
+    for (bucket, writes, first_ttl) in [
+        ("values", &writes[..], -1..=-1),
+        ("merge", &writes[..], 900..=1_000),
+        ("lww", &writes[..5], 900..=1_000),
+        ("consistent", &writes[..], 900..=1_000),
+    ] {
+        let mut client = cluster[0].database(0);
+        assert_eq!(client.call(&format!("TORC.USE {bucket}")).text(), "OK");
+        let mut ttl_after = |lines: &[&str]| {
+            for line in lines {
+                assert!(!matches!(client.call(line), Reply::Error(_)), "{bucket}: {line}");
+            }
+            match client.call("TTL k") {
+                Reply::Integer(seconds) => seconds,
+                other => panic!("{other:?}"),
+            }
+        };
+        for write in writes {
+            let ttl = ttl_after(&["DEL k", write]);
+            assert!(first_ttl.contains(&ttl), "{bucket}: {write} gave {ttl}");
+            let ttl = ttl_after(&["EXPIRE k 500", write]);
+            assert!((400..=500).contains(&ttl), "{bucket}: {write} changed the ttl to {ttl}");
+            assert_eq!(ttl_after(&["PERSIST k", write]), -1, "{bucket}: {write}");
+        }
+    }
+}

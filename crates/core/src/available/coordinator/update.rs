@@ -24,7 +24,7 @@ use crate::available::coordinator::view::Gathering;
 use crate::available::coordinator::write_round::{WriteRound, WriteState, cannot_stamp, ring_changed};
 use crate::available::eligibility::{hand_over, has_successor};
 use crate::base::mutants::{Mutant, active};
-use crate::base::time::{Hlc, Time};
+use crate::base::time::{Hlc, Time, Wall};
 use crate::cluster;
 use crate::model::causality::{LwwRecord, Timestamp};
 use crate::model::command::{Command, UpdateKey};
@@ -325,8 +325,12 @@ impl Updating {
             gathering.gathered = before;
         }
         let mut programs = site.programs_of(&self.command);
-        let stamped = None;
-        let mut timestamps = Timestamps { site, floor, stamped };
+        let mut timestamps = Timestamps {
+            expiry_of_new_key: self.plan.bucket.expiry_of_new_key(site.agreed_wall()),
+            site,
+            floor,
+            stamped: None,
+        };
         let mut chain = Chain {
             head: &self.plan.key,
             gathered: &mut gathering.gathered,
@@ -439,9 +443,14 @@ struct Timestamps<'a> {
     floor: Hlc,
     /// The first and last timestamps used.
     stamped: Option<(Timestamp, Timestamp)>,
+    expiry_of_new_key: Option<Wall>,
 }
 
 impl NextTimestamp for Timestamps<'_> {
+    fn expiry_of_new_key(&self) -> Option<Wall> {
+        self.expiry_of_new_key
+    }
+
     fn stamp(&mut self) -> Timestamp {
         let timestamp = self
             .site

@@ -71,7 +71,8 @@ impl Key<'_> {
         if self.head.kind == Kind::Collection(kind) && !self.is_surely_gone() {
             return cleared_at;
         }
-        let mut head = registers_of(self.timestamps.stamp(), head_of(kind), None);
+        let expires_at = self.timestamps.expiry_of_new_key();
+        let mut head = registers_of(self.timestamps.stamp(), head_of(kind), expires_at);
         if self.head.kind == Kind::Expired {
             // The new head cancels the expiry that hides the old fields, so `cleared_at` must hide them instead. The
             // present would also hide what another data centre has added to the key's next life.

@@ -26,6 +26,11 @@ pub struct Applied {
 /// The source of an update's timestamps: each is above everything in the key and everything stamped before.
 pub trait NextTimestamp {
     fn stamp(&mut self) -> Timestamp;
+
+    /// When a key expires that the update creates without naming an expiry.
+    fn expiry_of_new_key(&self) -> Option<Wall> {
+        None
+    }
 }
 
 /// The registers of a head that replaces everything under its key: SET (a value) and DEL (a tombstone).
@@ -151,6 +156,14 @@ impl Key<'_> {
         }
     }
 
+    /// When the key expires after a write of its string that keeps the expiry.
+    fn expiry_after_edit(&self) -> Option<Wall> {
+        match self.kind {
+            Some(_) => self.head.expires_at,
+            None => self.timestamps.expiry_of_new_key(),
+        }
+    }
+
     pub(super) fn check_size(&self, bytes: usize) -> Result<(), Cause> {
         let limit = u64::from(self.value_bytes_max);
         let actual = bytes as u64;
@@ -206,7 +219,7 @@ impl Key<'_> {
         let old = if return_old { self.string()? } else { None };
         self.check_size(value.len())?;
         match expiry {
-            ExpiryChange::Keep => self.write_string(value.clone(), self.expires_at()),
+            ExpiryChange::Keep => self.write_string(value.clone(), self.expiry_after_edit()),
             ExpiryChange::Clear => self.write_string(value.clone(), None),
             ExpiryChange::At(at) if at <= self.wall => self.delete(),
             ExpiryChange::At(at) => self.write_string(value.clone(), Some(at)),
@@ -227,7 +240,7 @@ impl Key<'_> {
             let mut joined = BytesMut::with_capacity(bytes);
             joined.extend_from_slice(&old.unwrap_or_default());
             joined.extend_from_slice(data);
-            self.write_string(joined.freeze(), self.expires_at());
+            self.write_string(joined.freeze(), self.expiry_after_edit());
         }
         Ok(UpdateReply::Integer(bytes as i64))
     }
@@ -244,7 +257,7 @@ impl Key<'_> {
         bytes[..old.len()].copy_from_slice(&old);
         bytes[start..end].copy_from_slice(data);
         let length = bytes.len() as i64;
-        self.write_string(bytes.freeze(), self.expires_at());
+        self.write_string(bytes.freeze(), self.expiry_after_edit());
         Ok(UpdateReply::Integer(length))
     }
 

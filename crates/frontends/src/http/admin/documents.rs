@@ -5,12 +5,12 @@ use torc_core::cluster::ring::{Ring, placement_hash};
 use torc_core::cluster::{self, Stage};
 use torc_core::consistent::places_of;
 use torc_core::model::bucket::{
-    Api, Bucket, Catalog, Conflict, Durability, Mode, PipelineOrder, StorageClass, TABLES_BUCKET,
+    Api, Bucket, Catalog, Conflict, Durability, Mode, PipelineOrder, StorageClass, TABLES_BUCKET, TtlFor,
 };
 
 use crate::http::api::{
     BucketApi, BucketMode, BucketView, BucketsView, ConflictRule, DurabilityLevel, MoveStage, MoveView, OrderScope,
-    PartitionRow, PartitionsView, PlacementView, RingView, StorageKind,
+    PartitionRow, PartitionsView, PlacementView, RingView, StorageKind, TtlScope,
 };
 use crate::http::encoding::names;
 
@@ -59,6 +59,7 @@ impl BucketView {
                 StorageClass::Memory => StorageKind::Memory,
             },
             ttl: bucket.ttl_seconds,
+            ttl_for: (bucket.ttl_for == TtlFor::All).then_some(TtlScope::All),
             value_bytes_max: bucket.value_bytes_max,
             siblings_max: bucket.siblings_max,
             api: (bucket.api == Api::Etcd).then_some(BucketApi::Etcd),

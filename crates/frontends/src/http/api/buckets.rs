@@ -45,6 +45,9 @@ pub struct BucketView {
     pub storage: StorageKind,
     /// Seconds that a write without a ttl lives; null for ever.
     pub ttl: Option<u64>,
+    /// Which writes get that ttl. It is left out for `values`, the default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ttl_for: Option<TtlScope>,
     /// Longest value.
     pub value_bytes_max: u32,
     /// Most siblings that a put may leave.
@@ -127,6 +130,14 @@ words! {
     }
 }
 
+words! {
+    /// Whether an available bucket's ttl is for whole values and new counters, or also for all other new keys.
+    TtlScope {
+        Values = "values",
+        All = "all",
+    }
+}
+
 /// Where a bucket's replicas are placed.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
 #[schemars(inline)]
@@ -174,6 +185,9 @@ pub struct BucketSettings {
     /// Null takes the time to live away.
     #[serde(deserialize_with = "given", skip_serializing_if = "Option::is_none")]
     pub ttl: Option<Ttl>,
+    /// With `all`, the hashes and sets of an available bucket get the time to live too.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ttl_for: Option<TtlScope>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub value_bytes_max: Option<u32>,
     #[serde(skip_serializing_if = "Option::is_none")]

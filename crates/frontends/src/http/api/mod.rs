@@ -22,7 +22,7 @@ pub use backups::{
 };
 pub use buckets::{
     BucketApi, BucketMode, BucketSettings, BucketView, BucketsView, ConflictRule, Databases, DurabilityLevel,
-    MoveStage, MoveView, OrderScope, PartitionRow, PartitionsView, PlacementView, RingView, StorageKind, Ttl,
+    MoveStage, MoveView, OrderScope, PartitionRow, PartitionsView, PlacementView, RingView, StorageKind, Ttl, TtlScope,
 };
 pub use changes::{ChangeBody, PlanRow, PlanView, RescueRequest, RescueView};
 pub use cluster::{

@@ -137,6 +137,30 @@ fn a_consistent_bucket_takes_a_pipeline_order_once_all_nodes_are_upgraded() {
 }
 
 #[test]
+fn a_ttl_can_be_for_all_keys_once_the_upgrade_is_final() {
+    use torc_core::base::features::{ALL, PREVIOUS};
+    let for_all = json!({ "ttl_for": "all" });
+    let mut old = having(PREVIOUS);
+    let mut new = having(ALL);
+    let refusal = put(&mut old, "redis", &for_all).expect_err("0.4.0 could not read it");
+    assert!(String::from_utf8_lossy(&refusal.body).contains("torc cluster upgrade finalize"));
+    let changed = put(&mut new, "redis", &for_all).expect("the upgrade is final");
+    assert_eq!(changed["ttl_for"], "all");
+    assert_eq!(put(&mut new, "redis", &json!({})).expect("nothing changes"), changed);
+    // Restores reach the cluster group without this route.
+    let bucket = new.bucket_named("redis").expect("it is there").clone();
+    let command = old.to_adjust(bucket, torc_core::cluster::ring::Wanted::Copies(3));
+    let refusal = old
+        .apply(old.epoch() + 1, command)
+        .expect_err("0.4.0 could not read it");
+    assert!(refusal.to_string().contains("'ttl_for'"));
+    for cluster in [&mut old, &mut new] {
+        let usual = put(cluster, "redis", &json!({ "ttl_for": "values" })).expect("the default");
+        assert_eq!(usual.get("ttl_for"), None);
+    }
+}
+
+#[test]
 fn a_bucket_can_merge_once_all_nodes_are_upgraded() {
     use torc_core::base::features::{ALL, MERGING};
     let mut old = having(ALL - MERGING);

@@ -68,6 +68,7 @@ pub fn log(entry: u64, command: &Command, ring: &Ring) {
             r = bucket.r.as_text(),
             w = bucket.w.as_text(),
             ttl = bucket.ttl_seconds,
+            ttl_for = ?bucket.ttl_for,
             value_bytes_max = bucket.value_bytes_max,
             siblings_max = bucket.siblings_max,
             bytes_max = bucket.size.bytes_max,

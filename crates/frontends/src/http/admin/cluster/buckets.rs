@@ -13,11 +13,13 @@ use torc_core::cluster::ring::Wanted;
 use torc_core::cluster::{Cluster, Command, Flaw, UPGRADE_MARKER, Upgrade};
 use torc_core::model::bucket::{
     Api, Bucket, Conflict, Databases, Durability, Eviction, Mode, PipelineOrder, Size, StorageClass, TABLES_BUCKET,
+    TtlFor,
 };
 use torc_core::model::quorum::QuorumSize;
 
 use crate::http::api::{
     BucketApi, BucketMode, BucketSettings, ConflictRule, DurabilityLevel, OrderScope, PlacementView, StorageKind,
+    TtlScope,
 };
 use crate::http::encoding::names::is_of_table;
 use crate::http::encoding::percent;
@@ -111,6 +113,9 @@ impl BucketChange {
         if settings.api == Some(BucketApi::Etcd) && !cluster.has_feature(features::ETCD) {
             return Err(Problem::bad_request(Flaw::EtcdNotUpgraded.to_string()));
         }
+        if settings.ttl_for == Some(TtlScope::All) && !cluster.has_feature(features::RELEASE_0_5) {
+            return Err(Problem::bad_request(Flaw::TtlForNotUpgraded.to_string()));
+        }
         if self.from.is_some() && settings.api != Some(BucketApi::Etcd) {
             return Err(Problem::bad_request("'from' needs the 'api' etcd; leave it out"));
         }
@@ -184,6 +189,7 @@ impl BucketSettings {
             (OrderScope::Connection, PipelineOrder::Connection),
             (OrderScope::Key, PipelineOrder::Key),
         ];
+        let scopes = [(TtlScope::Values, TtlFor::Values), (TtlScope::All, TtlFor::All)];
         let storage = choice("storage", &self.storage, classes, old.storage)?;
         let durability = match storage {
             StorageClass::Disk => old.durability,
@@ -204,6 +210,7 @@ impl BucketSettings {
             durability: choice("durability", &self.durability, durabilities, durability)?,
             storage,
             ttl_seconds: self.ttl.map_or(old.ttl_seconds, |ttl| ttl.0),
+            ttl_for: choice("ttl_for", &self.ttl_for, scopes, old.ttl_for)?,
             value_bytes_max: self.value_bytes_max.unwrap_or(old.value_bytes_max),
             siblings_max: self.siblings_max.unwrap_or(old.siblings_max),
             size: Size {
