@@ -103,7 +103,7 @@ pub enum PipelineOrder {
     Key,
 }
 
-/// Which writes to an available bucket get its default time to live. In a consistent bucket every new key gets it.
+/// Which writes to an available bucket get its default time to live. A consistent bucket acts as with `All`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum TtlFor {
     /// Writes of a whole value, and the increment that creates a counter.

@@ -176,19 +176,9 @@ async fn save(shell: &Shell, cluster: u64, remembered: Remembered) -> Option<Rem
 /// True if the bucket should be created. Otherwise logs why not, unless it already exists as listed.
 fn is_to_create(listed: &Bucket, history: &BucketHistory, cluster: &Cluster) -> bool {
     let bucket = &*listed.name;
-    let is_as_listed = |other: &Bucket| {
-        let id = other.id;
-        let restore = other.restore;
-        *other
-            == Bucket {
-                id,
-                restore,
-                ..listed.clone()
-            }
-    };
     match history.use_of(bucket, cluster) {
         NameUse::Never => return true,
-        NameUse::Current if cluster.buckets().any(|(other, _)| is_as_listed(other)) => {}
+        NameUse::Current if cluster.buckets().any(|(other, _)| is_as_listed(other, listed)) => {}
         NameUse::Current => tracing::warn!(
             bucket,
             "the bucket exists with other settings than [[buckets]] lists, and keeps them: `torc bucket set` changes \
@@ -205,6 +195,18 @@ fn is_to_create(listed: &Bucket, history: &BucketHistory, cluster: &Cluster) -> 
         ),
     }
     false
+}
+
+/// True if the two differ only in what an entry of the list can't say.
+fn is_as_listed(bucket: &Bucket, listed: &Bucket) -> bool {
+    let completed = Bucket {
+        id: bucket.id,
+        restore: bucket.restore,
+        ttl_for: bucket.ttl_for,
+        pipeline_order: bucket.pipeline_order,
+        ..listed.clone()
+    };
+    *bucket == completed
 }
 
 /// The command that creates the bucket, or why the group would refuse it.
@@ -271,4 +273,23 @@ fn write(dir: &Path, cluster: u64, remembered: Remembered) -> io::Result<()> {
         replace_file(dir, COPY, &text)?;
     }
     replace_file(dir, FILE, &text)
+}
+
+#[cfg(test)]
+mod tests {
+    use torc_core::base::id::BucketId;
+    use torc_core::model::bucket::{PipelineOrder, TtlFor};
+
+    use super::*;
+
+    #[test]
+    fn settings_that_the_list_cannot_hold_make_no_difference() {
+        let listed = Bucket::consistent(BucketId(5), "app");
+        let mut bucket = listed.clone();
+        bucket.ttl_for = TtlFor::All;
+        bucket.pipeline_order = PipelineOrder::Key;
+        assert!(is_as_listed(&bucket, &listed));
+        bucket.ttl_seconds = Some(60);
+        assert!(!is_as_listed(&bucket, &listed));
+    }
 }
