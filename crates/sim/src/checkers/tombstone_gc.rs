@@ -86,7 +86,8 @@ pub(crate) fn check_removed(
 /// to settle. No peer can know of that copy. The checkers of resurrection and convergence demand its removal.
 fn is_restored_at_former_replica(host: usize, name: &RecordKey, world: &World) -> bool {
     let this = &world.hosts[host];
-    let is_starting = this.node.as_ref().is_none_or(|node| node.is_settling());
+    // A node learns only from a peer that its disk is old, and begins to settle then.
+    let is_starting = !this.has_heard_peer || this.node.as_ref().is_none_or(|node| node.is_settling());
     let part = world.ring.part(world.ring.partitions().place_of(name));
     let has_left = part.is_some_and(|part| !part.former.contains(&this.id)) && !world.takes_writes(host, name);
     has_left && is_starting && this.revived.contains(name)

@@ -53,6 +53,8 @@ pub(crate) struct Host {
     pub hears_late_us: u64,
     /// When the process was last paused, or started.
     pub undisturbed_since_us: u64,
+    /// Its node has had a message from a peer in this boot.
+    pub has_heard_peer: bool,
     /// Its disk was replaced by an older copy, or lied.
     pub has_old_disk: bool,
     /// The records that the last restore of its disk brought back, after the host had removed them.
@@ -99,6 +101,7 @@ impl Host {
             names_no_rates: false,
             hears_late_us: 0,
             undisturbed_since_us: 0,
+            has_heard_peer: false,
             has_old_disk: false,
             revived: Vec::new(),
             revived_hints: Vec::new(),

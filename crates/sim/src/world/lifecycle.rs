@@ -62,6 +62,7 @@ impl World {
         this.inbox.clear();
         this.tick_at_us = u64::MAX;
         this.undisturbed_since_us = now_us;
+        this.has_heard_peer = false;
         this.clock.origin_us = origin_us;
         this.clock.booted_us = now_us;
         // Different for every boot of every host; not drawn from an rng, so that it shifts no other draws.

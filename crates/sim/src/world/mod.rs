@@ -390,6 +390,7 @@ impl World {
             self.hosts[host].inbox.push_back(input);
             return;
         }
+        self.hosts[host].has_heard_peer |= matches!(input, Input::Message { .. });
         if let Some(inputs) = &mut self.hosts[host].recorded_inputs {
             inputs.push(input.clone());
         }
