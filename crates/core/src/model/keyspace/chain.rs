@@ -141,9 +141,10 @@ impl Chain<'_> {
         let applied = apply(update, self.gathered, self.wall, self.value_bytes_max, timestamps)?;
         let Applied { writes, reply } = applied;
         for (sort, mut registers) in writes {
-            // The increments of one record make one share.
+            // The increments of one record make one share, unless a `DEL` of their hash came between them.
             if let [step] = registers.shares.as_slice()
                 && let Some(&[mut earlier]) = self.writes.get(&sort).map(|known| known.shares.as_slice())
+                && earlier.began.hlc > registers.cleared_at
             {
                 earlier.add(step);
                 registers.shares = Shares::of(earlier);

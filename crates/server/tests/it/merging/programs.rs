@@ -86,3 +86,20 @@ fn a_script_reads_its_key_and_one_that_could_lock_writes_nothing() {
     assert_eq!(run("EVAL", "hash", sum), "6");
     assert!(client.call("EVALSHA 00 1 k").text().contains("NOSCRIPT"));
 }
+
+#[test]
+fn an_increment_counts_after_a_deletion_of_its_hash_in_the_same_transaction() {
+    let cluster = with_votes();
+    let mut client = cluster[0].database(2);
+    for line in [
+        "MULTI",
+        "HINCRBY h f 5",
+        "DEL h",
+        "HINCRBY h f 3",
+        "HINCRBY h f 4",
+        "EXEC",
+    ] {
+        assert!(!matches!(client.call(line), Reply::Error(_)), "{line}");
+    }
+    assert_eq!(client.call("HGET h f").text(), "7");
+}
