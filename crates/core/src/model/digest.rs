@@ -1,6 +1,6 @@
 //! Digests by which two replicas find that they hold the same records, without sending them. A digest is a sum of
-//! hashes, so its parts may come in any order, and one can be taken out again. It covers whole stored forms: timestamps
-//! alone would miss expiries and the shares of counters.
+//! hashes, so its parts may come in any order, and one can be taken out again. It covers whole stored forms, apart from
+//! the bytes of long values: timestamps alone would miss expiries and the shares of counters.
 
 use twox_hash::{XxHash3_64, XxHash3_128};
 

@@ -8,11 +8,8 @@ use torc_core::model::causality::Record;
 use torc_core::model::key::RecordKey;
 use torc_core::model::storage::{AtHand, Direction, Kept, PageSize, Range, ScanPage, TableUsage};
 
-use super::small_keys::{head_and_end, is_within_one_key};
+use super::small_keys::{PREFETCHED_FIELDS_MAX, head_and_end, is_within_one_key};
 use super::{CACHE_PARTS, Store};
-
-/// So many fields of each key are prefetched. More would push one another out of the processor's cache.
-const PREFETCHED_FIELDS_MAX: usize = 7;
 
 // `AtHand` is the released name of `CachedRecords`, under which the list of exports knows this implementation.
 impl AtHand for Store {

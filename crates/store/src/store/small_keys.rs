@@ -6,6 +6,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use smallvec::SmallVec;
 use torc_core::base::id::Token;
 use torc_core::base::limits::SORT_KEY_BYTES_MAX;
 use torc_core::model::causality::codec;
@@ -21,6 +22,10 @@ use crate::reads::scan::Scan;
 const INLINE_SCAN_RECORDS: u32 = NAMES_MAX as u32;
 /// A key with more bytes is not cached by a scan.
 const KEY_BYTES_MAX: usize = 64 << 10;
+/// So many fields of each key of a burst are prefetched. More would push one another out of the processor's cache.
+pub(super) const PREFETCHED_FIELDS_MAX: usize = 7;
+/// The records of a longer key are prefetched so many at a time, just before they are read.
+const CHUNK_RECORDS: usize = 32;
 /// Keys share a slot by their placement hash. A write under way keeps all keys of its slot from being cached.
 const SLOTS: usize = 4_096;
 
@@ -127,21 +132,31 @@ impl Store {
     ) -> Option<Option<Bytes>> {
         let list = self.cache.names_of(head).filter(|list| list.end() == end)?;
         let fields = list.sort_keys().map(|sort_key| head.with_sort_key(sort_key));
+        let mut keys = std::iter::once(head.clone()).chain(fields);
         let mut records = 0;
         let mut bytes = 0;
-        for key in std::iter::once(head.clone()).chain(fields) {
-            let Some(record) = self.cache.kept(&key)? else { continue };
-            if records > 0 && (records >= size.records_max || bytes >= size.bytes_max) {
-                return Some(Some(key.to_bytes()));
+        loop {
+            let wanted = (size.records_max.saturating_sub(records) as usize + 1).min(CHUNK_RECORDS);
+            let chunk = SmallVec::<[RecordKey; CHUNK_RECORDS]>::from_iter(keys.by_ref().take(wanted));
+            if chunk.is_empty() {
+                return Some(None);
             }
-            records += 1;
-            bytes += match record {
-                Kept::Encoded(stored) => stored.len(),
-                Kept::Decoded(record) => record.weight(),
-            };
-            visit(&key, record)?;
+            if chunk.len() > PREFETCHED_FIELDS_MAX + 1 {
+                self.cache.look_ahead(&chunk);
+            }
+            for key in &chunk {
+                let Some(record) = self.cache.kept(key)? else { continue };
+                if records > 0 && (records >= size.records_max || bytes >= size.bytes_max) {
+                    return Some(Some(key.to_bytes()));
+                }
+                records += 1;
+                bytes += match record {
+                    Kept::Encoded(stored) => stored.len(),
+                    Kept::Decoded(record) => record.weight(),
+                };
+                visit(key, record)?;
+            }
         }
-        Some(None)
     }
 
     fn cache_key(&mut self, head: &RecordKey, end: &[u8], page: &ScanPage) {

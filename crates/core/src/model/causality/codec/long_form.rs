@@ -1,6 +1,7 @@
 //! The stored form of a record with one long value, in pieces, so that hashing it does not copy the value.
 
 use crc_fast::{CrcAlgorithm, Digest};
+use twox_hash::XxHash3_128;
 use twox_hash::xxhash3_128::Hasher;
 
 use crate::model::causality::codec::requests::{self, Form};
@@ -38,23 +39,27 @@ impl<'a> LongForm<'a> {
     }
 
     /// XXH3-128 of `prefix` and the stored form.
-    pub(super) fn hash_after(&self, prefix: &[u8], seed: u64) -> u128 {
+    pub(super) fn hash_after(&self, prefix: &[u8]) -> u128 {
         let mut checksum = Digest::new(CrcAlgorithm::Crc32Iscsi);
         checksum.update(&self.head);
         checksum.update(self.value);
         let checksum = (checksum.finalize() as u32).to_le_bytes();
-        let mut hasher = Hasher::with_seed(seed);
+        let mut hasher = Hasher::new();
         for piece in [prefix, &self.head, self.value, &checksum] {
             hasher.write(piece);
         }
         hasher.finish_128()
     }
+
+    /// XXH3-128 of all that precedes the value, and of the value's length.
+    pub(super) fn hash_without_value(mut self, seed: u64) -> u128 {
+        self.head.extend_from_slice(&(self.value.len() as u64).to_le_bytes());
+        XxHash3_128::oneshot_with_seed(seed, &self.head)
+    }
 }
 
 #[cfg(test)]
 mod tests {
-    use twox_hash::XxHash3_128;
-
     use super::*;
     use crate::base::time::{Hlc, Wall};
     use crate::model::causality::codec::encode;
@@ -75,12 +80,28 @@ mod tests {
             let record = Record::Lww(lww);
             let long = LongForm::of(&record).expect("it is long");
             let whole = [b"name", &encode(&record)[..]].concat();
-            for seed in [0, 5] {
-                assert_eq!(
-                    long.hash_after(b"name", seed),
-                    XxHash3_128::oneshot_with_seed(seed, &whole)
-                );
-            }
+            assert_eq!(long.hash_after(b"name"), XxHash3_128::oneshot(&whole));
         }
+    }
+
+    #[test]
+    fn the_hash_without_the_value_follows_every_register() {
+        let changes: [fn(&mut LwwRecord); 5] = [
+            |_| {},
+            |record| record.timestamp.dot.counter += 1,
+            |record| record.cleared_at = Hlc(7),
+            |record| record.expiry.at = Some(Wall(9)),
+            |record| record.payload = Payload::Value(Value::plain(vec![0; VALUE_BYTES_MIN + 1].into())),
+        ];
+        let hashes = changes.map(|change| {
+            let mut lww = LwwRecord {
+                payload: Payload::Value(Value::plain(vec![0; VALUE_BYTES_MIN].into())),
+                ..LwwRecord::default()
+            };
+            change(&mut lww);
+            let record = Record::Lww(lww);
+            LongForm::of(&record).expect("it is long").hash_without_value(5)
+        });
+        assert_eq!(std::collections::BTreeSet::from(hashes).len(), hashes.len());
     }
 }

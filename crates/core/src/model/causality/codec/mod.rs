@@ -221,7 +221,7 @@ pub fn record_hash(key: &RecordKey, record: &Record) -> u128 {
     if let Some(long) = LongForm::of(record) {
         let mut name = Vec::with_capacity(8 + key.as_bytes().len());
         append_hashed_name(key, &mut name);
-        return long.hash_after(&name, 0);
+        return long.hash_after(&name);
     }
     let mut bytes = Vec::with_capacity(8 + key.as_bytes().len() + v1::bytes_expected(record));
     append_hashed_name(key, &mut bytes);
@@ -229,10 +229,10 @@ pub fn record_hash(key: &RecordKey, record: &Record) -> u128 {
     XxHash3_128::oneshot(&bytes)
 }
 
-/// XXH3-128 of the stored form of `record`.
+/// XXH3-128 of the stored form of `record`. A long value counts only by its length: its timestamp identifies it.
 pub(crate) fn seeded_hash(seed: u64, record: &Record) -> u128 {
     match LongForm::of(record) {
-        Some(long) => long.hash_after(&[], seed),
+        Some(long) => long.hash_without_value(seed),
         None => XxHash3_128::oneshot_with_seed(seed, &encode(record)),
     }
 }
