@@ -17,9 +17,9 @@ use torc_txn::feed::BackupPoint;
 
 use crate::error::{Error, Result};
 
-/// The newest version of manifests. Version 2 has the same fields as 1, but the backup may hold records that release
-/// 0.3.0 can't read, such as those of large trims, and tree nodes in the row form.
-const VERSION: u32 = 2;
+/// The newest version of manifests. A version says which records the backup may hold: 2 those that release 0.3.0 can't
+/// read, such as tree nodes in the row form, and 3 records with observed removes, which 0.4.0 can't read.
+const VERSION: u32 = 3;
 /// An available bucket is saved in this many equal ranges of its keys' hashes, regardless of the cluster's partitions.
 pub(crate) const RANGES: usize = 32;
 
@@ -125,6 +125,8 @@ impl Manifest {
     pub(crate) fn version_for(features: u64) -> u32 {
         if features & features::SPLIT_RECOVERY == 0 {
             1
+        } else if features & features::RELEASE_0_5 == 0 {
+            2
         } else {
             VERSION
         }
@@ -135,8 +137,15 @@ impl Manifest {
         if self.version <= Self::version_for(features) {
             return Ok(());
         }
+        let (release, remedy) = match self.version {
+            2 => ("0.4.0", "upgrade all nodes first"),
+            _ => (
+                "0.5.0",
+                "upgrade all nodes first, and finalize the upgrade if it is held",
+            ),
+        };
         Err(Error::Refused(format!(
-            "the backup {} is of a cluster that ran 0.4.0 or later; upgrade all nodes first",
+            "the backup {} is of a cluster that ran {release} or later; {remedy}",
             self.id()
         )))
     }
@@ -380,6 +389,10 @@ mod tests {
         assert!(written_by(features::ALL).check_fits(features::ALL).is_ok());
         let refusal = written_by(features::ALL).check_fits(mixed).unwrap_err().to_string();
         assert!(refusal.contains("upgrade all nodes first"), "{refusal}");
+
+        assert_eq!(written_by(features::OF_0_4).version, 2, "0.4.0 reads no later one");
+        let refusal = written_by(features::ALL).check_fits(features::OF_0_4).unwrap_err();
+        assert!(refusal.to_string().contains("finalize"), "{refusal}");
     }
 
     #[test]

@@ -7,6 +7,7 @@
 use std::sync::Arc;
 
 use crate::available::increments;
+use crate::available::observed_removes::{spread_expiry, with_hidden_saved};
 use crate::base::limits::{CONTEXT_ENTRIES_MAX, CONTEXT_TOKEN_CHARS_MAX, SIBLINGS_BYTES_MAX};
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Hlc;
@@ -17,17 +18,40 @@ use crate::model::causality::{
     Version, token,
 };
 use crate::model::key::RecordKey;
+use crate::model::keyspace::Resets;
 use crate::model::outcome::{Cause, Failure};
 use crate::site::Site;
 use crate::site::actor::Lineage;
 use crate::site::change::{Change, Changed, PutKind, PutToStamp, Registers, Stamped};
 
-/// Applies one change to the current record.
-pub(crate) fn apply(key: &RecordKey, change: Change, current: Option<&Arc<Record>>, site: &mut Site) -> Changed {
+/// Applies one change to the current record. `head` is that of a field's key, if the same job has changed it.
+pub(crate) fn apply(
+    key: &RecordKey,
+    change: Change,
+    current: Option<&Arc<Record>>,
+    head: Option<&LwwRecord>,
+    site: &mut Site,
+) -> Changed {
     if let Some(incoming) = change.incoming() {
         increments::record_returned(key, incoming, current.map(AsRef::as_ref), site);
     }
+    let saved = head.and_then(|head| with_hidden_saved(current.map(AsRef::as_ref), &change, head, site));
+    let mut changed = match (changed_by(key, change, saved.as_ref().or(current), site), saved) {
+        (Changed::Unchanged { stamped, .. }, Some(record)) => Changed::New { record, stamped },
+        (changed, _) => changed,
+    };
+    spread_expiry(&mut changed, site);
+    changed
+}
+
+#[inline]
+fn changed_by(key: &RecordKey, change: Change, current: Option<&Arc<Record>>, site: &mut Site) -> Changed {
     match change {
+        Change::Note(head) if current.is_none() && head.as_lww() == Some(&LwwRecord::default()) => Changed::Unchanged {
+            record: None,
+            stamped: Stamped::Nothing,
+        },
+        Change::Note(head) => merged(current, &head, None),
         Change::Merge(incoming) => {
             let changed = merged(current, &incoming, None);
             if active(Mutant::PruneInMerge) {
@@ -75,7 +99,15 @@ fn incremented(key: &RecordKey, update: Registers, current: Option<&Arc<Record>>
     let steps = std::mem::take(&mut registers.shares);
     record.merge(&registers);
     for steps in steps.as_slice() {
-        increments::add(key, &mut record, *steps, site);
+        if update.resets == Resets::ByTime {
+            increments::add(key, &mut record, *steps, site);
+            continue;
+        }
+        // An expiry that has arrived since the read may have passed, and must not take these steps.
+        let mut read =
+            (update.base.as_deref().and_then(Record::as_lww)).map_or_else(LwwRecord::default, LwwRecord::expiry_alone);
+        read.merge(&registers.expiry_alone());
+        increments::add_observed(key, &mut record, *steps, read.lifetime(), site);
     }
     Changed::New {
         record: Arc::new(Record::Lww(record)),

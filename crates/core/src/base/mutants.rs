@@ -57,6 +57,38 @@ torc_txn::planted_bugs! {
     ProgramRunsUndecided: Scenario("programs::a_transaction_needs_more_than_it_has_read"),
     /// A transaction that resets what it has read runs in its client's data centre, and not at the key's primary.
     DrainRunsAnywhere: Scenario("programs::two_data_centres_drain_a_counter"),
+    /// A `DEL` or `GETSET` erases all shares and fields that began before it.
+    ResetRaisesFloor: Scenario("resets::resets_spare_what_they_have_not_seen"),
+    /// The update that ends an expiry erases all that began before its time.
+    ExpiryRaisesFloor: Scenario("resets::a_renewal_is_cut_off"),
+    /// An expiry hides the writes that it covers, although a newer one has renewed them.
+    OlderExpiryOverrules: Scenario("resets::a_renewal_is_cut_off"),
+    /// A running expiry is not extended to the writes that arrive before its time.
+    ExpiryNotSpread: Scenario("resets::a_key_is_created_on_both_sides"),
+    /// A running expiry is extended to writes that have expired, and brings them back.
+    ExpirySpreadsToExpired: Scenario("resets::a_key_is_created_on_both_sides"),
+    /// The head of a new hash ends an expiry that its writer has not seen.
+    HeadEndsUnseenExpiry: Scenario("resets::a_key_is_created_on_both_sides"),
+    /// A `DEL` takes the time to live from the writes that outlive it.
+    LackOfExpirySpreads: Scenario("resets::writes_outlive_a_del_and_still_expire"),
+    /// The next write of a key whose writes have outlived a `DEL` takes their time to live.
+    SurvivorsLoseExpiry: Scenario("resets::writes_outlive_a_del_and_still_expire"),
+    /// An update leaves the expired writes of its key, which its own lifetime then covers.
+    ExpiredLeftUntaken: Scenario("resets::a_key_begins_its_next_life"),
+    /// A replica stores a field without telling its head.
+    FieldUnknownToHead: Scenario("resets::a_field_arrives_without_its_head"),
+    /// A step of a field's share replaces the one that its head hides, whose sum then counts again.
+    HiddenCountOverwritten: Scenario("resets::resets_spare_what_they_have_not_seen"),
+    /// A node extends a share that a reset has wholly taken.
+    TakenShareExtended: Scenario("resets::a_set_comes_between_a_reset_and_an_increment"),
+    /// A transaction that drains a hash takes writes that its head has, and that it has not read.
+    DrainTakesUnread: Scenario("resets::a_head_arrives_without_its_field"),
+    /// An import of a hash brings back the expired fields that the export lacks.
+    ImportRevivesExpired: Scenario("resets::an_export_is_older_than_an_expiry"),
+    /// A fold joins shares that expire at different times.
+    FoldIgnoresExpiry: Scenario("resets::a_fold_meets_an_expired_share"),
+    /// A fold goes ahead while a reset has read the counter, and has not yet written.
+    FoldPassesReset: Scenario("resets::a_fold_meets_a_reset"),
     /// A node extends its share of a counter although it has lost the record since, and got it back from elsewhere.
     ShareExtendedAfterMove: Scenario("counters::a_share_comes_back_without_its_last_step"),
     /// Tombstone GC removes an expired counter without first making it a tombstone.

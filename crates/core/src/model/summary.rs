@@ -15,7 +15,7 @@ use crate::base::limits::PAGE_BYTES_MAX;
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::{Hlc, Wall};
 use crate::model::bucket::StorageClass;
-use crate::model::causality::{Record, codec};
+use crate::model::causality::{FieldFilter, Record, codec};
 use crate::model::key::{FIELD_PREFIX, RecordKey};
 use crate::model::keyspace::listed::listed_as;
 use crate::model::storage::{Direction, Range, ScanPage, StoreOp, StoreReply};
@@ -118,8 +118,8 @@ pub struct Summarizer<'a> {
     counted: u32,
     /// For a count: the records of the latest key.
     latest: Vec<(RecordKey, Record)>,
-    /// The last head, and the clock up to which it hides its fields.
-    head: Option<(RecordKey, Hlc)>,
+    /// The last head, and what it hides of its fields just before the key expires.
+    head: Option<(RecordKey, FieldFilter)>,
     /// The last field that shows for good.
     lasting: Option<RecordKey>,
 }
@@ -210,18 +210,20 @@ impl<'a> Summarizer<'a> {
     fn note_lasting(&mut self, key: &RecordKey, record: &Record) {
         let Record::Lww(record) = record else { return };
         if key.sort_key().is_empty() {
-            self.head = Some((key.clone(), record.cleared_at));
+            let last_moment = record.expires_at().map_or(u64::MAX, |at| at.0.saturating_sub(1));
+            let filter = FieldFilter::of(Some(record), self.ask.cleared_at(key), Wall(last_moment));
+            self.head = Some((key.clone(), filter));
         }
         // If the page begins within the key, its head is unknown here.
         if !key.is_field() || key.group() < &self.ask.range.start[..] {
             return;
         }
         let own_head = self.head.as_ref().filter(|(head, _)| head.as_bytes() == key.group());
-        let cleared_at = match own_head {
-            Some((_, at)) if !active(Mutant::SummaryEndsAtHiddenField) => *at,
-            _ => Hlc::ZERO,
+        let shown = match own_head {
+            Some((_, filter)) if !active(Mutant::SummaryEndsAtHiddenField) => filter.shown(record),
+            _ => FieldFilter::of_taken(None, self.ask.cleared_at(key)).shown(record),
         };
-        if record.is_visible(Wall(u64::MAX), cleared_at.max(self.ask.cleared_at(key))) {
+        if shown.is_some_and(|field| field.expires_at().is_none()) {
             self.lasting = Some(key.clone());
         }
     }

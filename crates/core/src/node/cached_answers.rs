@@ -100,7 +100,7 @@ impl Node {
 /// The string that a record shows; `None` if it is a hash, a set or a counter.
 fn string_in(record: &LwwRecord, cleared_at: Hlc, wall: Wall) -> Option<Option<&[u8]>> {
     match shown(record, cleared_at, wall) {
-        _ if !record.shares.is_empty() => None,
+        _ if record.is_counter() => None,
         Shown::Nothing => Some(None),
         Shown::Value(value) => Some(Some(&value.data[..])),
         Shown::Collection => None,

@@ -295,5 +295,5 @@ fn agreed(answer: ReadAnswer, question: &Question, route: Route) -> Agreed {
 
 fn holds_string(answer: &ReadAnswer) -> bool {
     let head = answer.records.first().and_then(|(_, record)| record.as_lww());
-    head.is_some_and(|head| matches!(head.payload, Payload::Value(_)) || !head.shares.is_empty())
+    head.is_some_and(|head| matches!(head.payload, Payload::Value(_)) || head.is_counter())
 }

@@ -1,8 +1,10 @@
 //! Reads of what this node holds of a key, as a replica or in hints, for its own operations and for peers.
 
-use crate::available::coordinator::comparison;
+use crate::available::coordinator::{Operation, comparison};
 use crate::available::replica::Asker;
 use crate::base::id::NodeId;
+use crate::base::mutants::{Mutant, active};
+use crate::model::key::RecordKey;
 use crate::model::read::ReadWant;
 use crate::model::storage::CachedRecords;
 use crate::node::Node;
@@ -40,6 +42,7 @@ impl Node {
             ReadWant::Records { keys, .. } if is_for_hints || keys.iter().any(|key| !self.site.routing.is_own(key)) => {
                 let answer = ReadAnswer {
                     records: self.hints.read(keys),
+                    rebuilding: is_for_hints && keys.first().is_some_and(|key| self.is_about_to_reset(key)),
                     ..ReadAnswer::default()
                 };
                 Some(answer.within(want.limit()))
@@ -48,5 +51,14 @@ impl Node {
                 self.local_replica.read(asker, want, &mut self.site, cache)
             }
         }
+    }
+
+    /// True while an update here has read a key, and may yet take a part of its shares. Only a fold reads a replica's
+    /// hints, and it must not go ahead meanwhile.
+    fn is_about_to_reset(&mut self, key: &RecordKey) -> bool {
+        let holder = self.site.locks.holder(key.group());
+        let holder = holder.and_then(|op| self.operations.find(op));
+        matches!(holder, Some(Operation::Update(update)) if update.is_about_to_reset())
+            && !active(Mutant::FoldPassesReset)
     }
 }

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use crate::base::id::ClientRequestId;
 use crate::base::time::{Hlc, Wall};
 use crate::model::causality::{ActorEpochs, ClientContext, Context, Dot, LwwRecord, Payload, Record, Timestamp};
+use crate::model::keyspace::Resets;
 use crate::model::outcome::Failure;
 
 /// What to do to one record.
@@ -18,6 +19,8 @@ pub enum Change {
     /// Merge the record that another replica has stamped for a client's put. A version vector (context) that is too
     /// long is pruned here as it was there, or anti-entropy would bring back the entries that the put had dropped.
     TakePut(Arc<Record>),
+    /// Merge registers that make a head know of the writes in its fields. They never replace a damaged head.
+    Note(Arc<Record>),
     /// Stamp a new version.
     Put(Box<PutToStamp>),
     /// Merge last-writer-wins registers (value, expiry) that a Redis update has already given timestamps.
@@ -34,8 +37,12 @@ pub enum Change {
 impl Change {
     #[must_use]
     #[inline]
-    pub(crate) fn registers(base: Option<Arc<Record>>, registers: LwwRecord) -> Self {
-        Self::Registers(Box::new(Registers { base, registers }))
+    pub(crate) fn registers(base: Option<Arc<Record>>, registers: LwwRecord, resets: Resets) -> Self {
+        Self::Registers(Box::new(Registers {
+            base,
+            registers,
+            resets,
+        }))
     }
 
     /// About how many bytes the change carries.
@@ -43,7 +50,7 @@ impl Change {
     pub fn weight(&self) -> usize {
         let of_base = |base: &Option<Arc<Record>>| base.as_deref().map_or(0, Record::weight);
         match self {
-            Self::Merge(record) | Self::TakePut(record) => record.weight(),
+            Self::Merge(record) | Self::TakePut(record) | Self::Note(record) => record.weight(),
             Self::Put(put) => put.payload.bytes() + of_base(&put.base),
             Self::Registers(update) => update.registers.payload.bytes() + of_base(&update.base),
             Self::Gc(_) | Self::Collect(_) | Self::Fold(..) => 0,
@@ -54,7 +61,7 @@ impl Change {
     #[must_use]
     pub(crate) fn incoming(&self) -> Option<&Record> {
         match self {
-            Self::Merge(record) | Self::TakePut(record) => Some(record),
+            Self::Merge(record) | Self::TakePut(record) | Self::Note(record) => Some(record),
             Self::Put(put) => put.base.as_deref(),
             Self::Registers(update) => update.base.as_deref(),
             Self::Gc(_) | Self::Collect(_) | Self::Fold(..) => None,
@@ -82,6 +89,8 @@ pub struct Registers {
     pub base: Option<Arc<Record>>,
     /// What the operation writes. A share in it has new increments, which the replica adds to its own share.
     pub registers: LwwRecord,
+    /// The rules that the operation has followed, and so the kind of share that gets its increments.
+    pub resets: Resets,
 }
 
 /// A put to stamp.
@@ -153,6 +162,19 @@ pub enum Changed {
     Passed(Hlc),
     /// Nothing was done: the local record is unreadable or the clock is unhealthy. Another replica can stamp it.
     NotHere,
+}
+
+impl Changed {
+    /// The record after a change that was made.
+    #[must_use]
+    #[inline]
+    pub(crate) fn record(&self) -> Option<&Arc<Record>> {
+        match self {
+            Self::New { record, .. } => Some(record),
+            Self::Unchanged { record, .. } => record.as_ref(),
+            Self::Removed | Self::Refused(_) | Self::Passed(_) | Self::NotHere => None,
+        }
+    }
 }
 
 /// What a change stamped.

@@ -10,11 +10,12 @@ use crate::base::id::Place;
 use crate::base::limits::REQUEST_RECORD_AGE_MS_MAX;
 use crate::base::map::FastMap;
 use crate::base::mutants::{Mutant, active};
-use crate::base::time::{Time, Wall};
+use crate::base::time::{Hlc, Time, Wall};
 use crate::cluster::ring::Partitions;
 use crate::model::bucket::Conflict;
 use crate::model::causality::{LwwRecord, Payload, Record};
 use crate::model::key::RecordKey;
+use crate::model::keyspace::expiry_of;
 use crate::model::storage::Write;
 use crate::site::Site;
 
@@ -48,8 +49,7 @@ pub(crate) fn dies_at(record: &Record, head: Option<&LwwRecord>) -> Option<Wall>
             last
         }
         Record::Lww(record) => match record.payload {
-            _ if record.has_content() => record
-                .expires_at()
+            _ if record.has_content() => expiry_of(record, Hlc::ZERO, Wall(0))
                 .into_iter()
                 .chain(head.and_then(with_fields))
                 .min()?,
@@ -336,10 +336,13 @@ impl Site {
     /// replaces nothing. So that copy's expiry would take the key's next life, or a new expiry would bring its count
     /// back.
     pub(crate) fn is_erased_first(&self, key: &RecordKey, record: &Record) -> bool {
+        let has_untaken_steps = |head: &LwwRecord| head.shares.is_empty() && head.is_counter();
         let conflict = self.catalog.bucket(key.bucket()).map(|bucket| bucket.conflict);
         conflict == Some(Conflict::Merge)
             && key.sort_key().is_empty()
-            && record.as_lww().is_some_and(|head| head.expires_at().is_some())
+            && record
+                .as_lww()
+                .is_some_and(|head| head.expires_at().is_some() || has_untaken_steps(head))
             && !active(Mutant::CounterCollectedAtOnce)
     }
 

@@ -10,12 +10,12 @@ use bytes::Bytes;
 use crate::base::id::{BucketId, CommitId, Place, Token};
 use crate::base::map::FastMap;
 use crate::base::mutants::{Mutant, active};
-use crate::base::time::{Hlc, Wall};
+use crate::base::time::Hlc;
 use crate::cluster::ring::Partitions;
-use crate::model::causality::{LwwRecord, Record};
+use crate::model::causality::{FieldFilter, LwwRecord, Record};
 use crate::model::digest::Digest;
 use crate::model::key::RecordKey;
-use crate::model::keyspace::{field_value, fields_cleared_at};
+use crate::model::keyspace::field_value;
 use crate::model::storage::{Kept, ScanPage};
 use crate::model::summary::Summary;
 
@@ -66,21 +66,21 @@ impl FieldSum {
 
     /// Counts a field up or down. False if it is hidden: replicas collect such fields at different times.
     fn count(&mut self, key: &RecordKey, record: &Record, step: i64) -> bool {
-        let cleared_at = self.fields_cleared_at(self.head.as_deref());
+        let filter = self.filter_of(self.head.as_deref());
         let Some(field) = record
             .as_lww()
-            .filter(|field| key.is_field() && field.highest() > cleared_at)
+            .filter(|field| key.is_field() && !filter.hides_all_of(field))
         else {
             return false;
         };
         self.records += step;
-        self.shown += step * i64::from(field_value(field, cleared_at, Wall(0)).is_some());
+        self.shown += step * i64::from(field_value(field, &filter).is_some());
         self.expiring += step * i64::from(field.expiry.at.is_some());
         true
     }
 
-    fn fields_cleared_at(&self, head: Option<&Record>) -> Hlc {
-        fields_cleared_at(head.and_then(Record::as_lww), self.partition_cleared_at)
+    fn filter_of(&self, head: Option<&Record>) -> FieldFilter {
+        FieldFilter::of_taken(head.and_then(Record::as_lww), self.partition_cleared_at)
     }
 
     /// The count, with a digest of all that it rests on. `None` for a string, and while a field may expire.
@@ -158,7 +158,7 @@ impl FieldCount {
         let sum = &mut self.sum;
         if *key == self.name {
             let head = new.map(Arc::as_ref);
-            let hides_same = sum.fields_cleared_at(head) == sum.fields_cleared_at(sum.head.as_deref());
+            let hides_same = sum.filter_of(head).hides_as(&sum.filter_of(sum.head.as_deref()));
             sum.head = new.cloned();
             return (hides_same || active(Mutant::FieldCountOutlivesDel)) && !is_string(head);
         }

@@ -47,6 +47,11 @@ pub struct KeyLocks {
 }
 
 impl KeyLocks {
+    #[must_use]
+    pub(crate) fn holder(&self, group: &[u8]) -> Option<OpId> {
+        self.queues.get(group).map(|queue| queue.holder)
+    }
+
     /// Queues for a key; true if the lock is held at once.
     pub fn acquire(&mut self, group: &Bytes, op: OpId, waiting: impl FnOnce() -> WaitingUpdate) -> bool {
         if let Some(queue) = self.queues.get_mut(group) {

@@ -88,7 +88,8 @@ fn record(cluster: &Cluster, node: NodeId) -> Record {
 }
 
 fn shares(record: &Record) -> usize {
-    record.as_lww().expect("registers").shares.as_slice().len()
+    let registers = record.as_lww().expect("registers");
+    registers.shares.as_slice().len() + registers.observed_shares().len()
 }
 
 /// A record with a share of one increment for each clock.

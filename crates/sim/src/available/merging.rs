@@ -9,7 +9,7 @@ use crate::available::AvailableRun;
 use crate::available::final_reads::TIMEOUT_MS;
 use crate::checkers::Violation;
 use crate::coverage::{MergingEvent, Situation};
-use crate::history::merging::stores::is_erased;
+use crate::history::merging::stores::{is_erased, is_folded};
 use crate::history::merging::{Act, Addition};
 use crate::history::puts::WriteFate;
 use crate::world::data_centres::dc_of;
@@ -56,25 +56,22 @@ impl AvailableRun {
         }
         let before = changed.before.as_deref().and_then(Record::as_lww);
         let shares = after.shares.as_slice();
-        let owners = || {
-            shares
-                .iter()
-                .filter(|share| !share.is_fold())
-                .map(|share| share.began.dot.actor)
-        };
+        let timed = shares.iter().filter(|share| !share.is_fold()).map(|share| share.began);
+        let began = timed.chain(after.observed_shares().iter().map(|share| share.0));
+        let owners = || began.clone().map(|began| began.dot.actor);
         let has_dc = |dc| owners().any(|owner| dc_of(self.world.index_of(owner.node), self.world.setup.dcs) == dc);
-        let had_expiry = before.is_some_and(|before| !before.shares.is_empty() && before.expiry.at.is_some());
+        let had_expiry = before.is_some_and(|before| before.is_counter() && before.expiry.at.is_some());
         let events = [
-            (MergingEvent::Fold, shares.iter().any(|share| share.is_fold())),
+            (MergingEvent::Fold, is_folded(after)),
             (MergingEvent::ShareReturned, owners().any(|owner| owner.key_epoch > 0)),
             (MergingEvent::SharesOfTwoDataCentres, has_dc(1) && has_dc(0)),
             (
                 MergingEvent::NextLife,
-                had_expiry && is_erased(after) && !shares.is_empty(),
+                had_expiry && is_erased(after) && after.is_counter(),
             ),
             (
                 MergingEvent::ExpiredCounterErased,
-                had_expiry && is_erased(after) && shares.is_empty(),
+                had_expiry && is_erased(after) && !after.is_counter(),
             ),
         ];
         for (event, _) in events.into_iter().filter(|(_, is_met)| *is_met) {
@@ -86,7 +83,7 @@ impl AvailableRun {
     pub(super) fn note_collected(&mut self, name: &RecordKey, record: &Record) {
         match record.as_lww() {
             Some(_) if name.is_field() && self.world.setup.merging.is_some() => self.meet(MergingEvent::FieldCollected),
-            Some(head) if is_erased(head) && head.shares.is_empty() && self.world.setup.merging.is_some() => {
+            Some(head) if is_erased(head) && !head.is_counter() && self.world.setup.merging.is_some() => {
                 self.meet(MergingEvent::ErasureCollected)
             }
             _ => {}

@@ -3,9 +3,13 @@
 //!
 //! A call *sees* one that was acknowledged before it began, if both are strict, their quorums overlap, and no copy of
 //! the key was lost since.
-//! - A reset *may* have taken an addition only if the addition did not see it, and if some reset's timestamp is at or
-//!   above the addition's. An increment has the timestamp of its share.
-//! - It *must* have if it saw the addition, or if replicas have stored it with a greater timestamp.
+//! - A reset *must* have taken an addition if it saw it, or if replicas have stored a write that replaces it by its
+//!   timestamp.
+//! - A reset that goes by time *may* have taken an addition only if the addition did not see it, and if some reset's
+//!   timestamp is at or above the addition's. An increment has the timestamp of its share.
+//! - With observed removes, a `DEL` or `HDEL` may have taken an increment only if that was sent before the reset ended,
+//!   and if a store has held it as taken. So may the `DEL` of a hash have taken a field. An expiry may have taken only
+//!   what was sent before its time, and not under a renewal.
 
 use torc_core::base::time::{Hlc, Wall};
 use torc_core::model::keyspace::KeyKind;
@@ -13,7 +17,7 @@ use torc_core::model::quorum::QuorumSize;
 
 use crate::checkers::Violation;
 use crate::history::keys::KeyHistory;
-use crate::history::merging::{Act, Addition, Call, MergedKey, MergingHistory, amount, has};
+use crate::history::merging::{Act, Addition, Call, Form, MergedKey, MergingHistory, amount, has};
 use crate::history::puts::WriteFate;
 use crate::setup::FaultKind;
 use crate::setup::merging::MergingPlan;
@@ -37,6 +41,9 @@ pub(crate) struct KeyChecker<'a> {
     clock_error_ms: u64,
     /// A copy of the head was lost, so an expiry that it had replaced may be back.
     has_lost_head: bool,
+    /// Some writes of the run may follow timestamps alone, and some may follow observed removes.
+    has_timed: bool,
+    has_observed: bool,
     now_us: u64,
 }
 
@@ -56,6 +63,8 @@ impl<'a> KeyChecker<'a> {
             w_overlaps: table(w),
             clock_error_ms: world.setup.skew_ms_max + if has_jumps { JUMP_MS_MAX } else { DRIFT_MS_MAX },
             has_lost_head: head.lost_at_us.is_some(),
+            has_timed: !world.setup.observes_throughout(),
+            has_observed: world.setup.observes_throughout() || world.setup.releases.upgrade_at_us.is_some(),
             now_us: world.now_us,
         }
     }
@@ -94,24 +103,100 @@ impl<'a> KeyChecker<'a> {
     }
 
     fn is_owed(&self, cell: usize, addition: &Addition, read: Option<&Call>) -> bool {
-        self.is_read(&self.calls[addition.call], read) && !addition.is_void && !self.may_be_taken(cell, addition, read)
+        let added = &self.calls[addition.call];
+        let may_be_taken = |addition: &Addition| {
+            (self.has_timed && self.may_be_taken_by_time(cell, addition, read))
+                || (self.has_observed && self.may_be_taken_as_observed(cell, addition, read))
+        };
+        // Of two writes of a member the later wins, also if that one is taken afterwards.
+        let is_replaced = |other: &Addition| {
+            let call = &self.calls[other.call];
+            call.fate != WriteFate::NotApplied && !self.sees(added, call) && may_be_taken(other)
+        };
+        let may_be_replaced = self.has_observed && self.key.kind == KeyKind::Set;
+        self.is_read(added, read)
+            && !matches!(added.act, Act::Import(_))
+            && !addition.is_void
+            && !may_be_taken(addition)
+            && !(may_be_replaced && self.key.cells[cell].additions.iter().any(is_replaced))
     }
 
     fn may_show(&self, cell: usize, addition: &Addition, read: Option<&Call>) -> bool {
         let added = &self.calls[addition.call];
-        let is_buried = addition.stamped.is_some_and(|(_, last)| last < addition.buried_by);
+        let is_buried =
+            addition.stamped.is_some_and(|(_, last)| last < addition.buried_by) && !matches!(added.act, Act::Import(_));
         let takes = |reset: &Call| match reset.act {
             Act::Expire(at) => self.has_passed(at, read.map_or(self.now_us, |read| read.sent_us)) && self.stands(reset),
             _ => is_reset_of(cell, reset),
         };
         let is_taken = self.writes().any(|reset| {
             let is_kept = self.key.lost_at_us < Some(reset.sent_us);
-            self.sees(reset, added) && self.is_read(reset, read) && is_kept && takes(reset)
+            self.sees(reset, added)
+                && self.is_read(reset, read)
+                && is_kept
+                && takes(reset)
+                && !self.may_count_on(cell, addition, reset)
         });
         added.fate != WriteFate::NotApplied && !is_taken && !(is_buried && read.is_none())
     }
 
-    fn may_be_taken(&self, cell: usize, addition: &Addition, read: Option<&Call>) -> bool {
+    /// True if a field's share may have gone on without having heard that its hash has ended. The head does not know
+    /// the share's sum, so its earlier steps may then count again.
+    fn may_count_on(&self, cell: usize, addition: &Addition, reset: &Call) -> bool {
+        let is_unaware = |other: &Addition| {
+            let call = &self.calls[other.call];
+            let is_same_node = other
+                .written
+                .zip(addition.written)
+                .is_none_or(|(one, other)| one.0 == other.0);
+            let is_step = matches!(call.act, Act::Increment(_)) && call.fate != WriteFate::NotApplied;
+            is_step && is_same_node && !self.sees(call, reset) && !self.sees(reset, call)
+        };
+        let ends_hash = reset.cell.is_none() && reset.act != Act::Flush && self.key.kind == KeyKind::Hash;
+        ends_hash && addition.form == Form::ObservedStep && self.key.cells[cell].additions.iter().any(is_unaware)
+    }
+
+    fn may_be_taken_as_observed(&self, cell: usize, addition: &Addition, read: Option<&Call>) -> bool {
+        let added = &self.calls[addition.call];
+        let own = &self.key.cells[cell];
+        let is_at_most = |clock: Hlc| addition.stamped.is_none_or(|(first, _)| first.hlc <= clock);
+        let is_writer_taken = |(node, clock)| self.key.taken.get(&node).is_some_and(|taken| clock <= *taken);
+        let is_held_as_taken = addition.is_step_taken || addition.written.is_none_or(is_writer_taken);
+        let may_take = |reset: &Call| {
+            if let Some(at) = reset.act.expiry() {
+                return !self.has_passed(at, added.sent_us)
+                    && !self.is_renewed(at, reset, added)
+                    && self.may_run_out(at, reset, read);
+            }
+            if !is_reset_of(cell, reset) || std::ptr::eq(reset, added) || self.sees(added, reset) {
+                return false;
+            }
+            match reset.act {
+                Act::Remove if reset.cell.is_some() && !matches!(added.act, Act::Increment(_)) => {
+                    is_at_most(own.reset_at)
+                }
+                Act::Remove => {
+                    is_held_as_taken && (reset.fate != WriteFate::Acknowledged || added.sent_us <= reset.ended_us)
+                }
+                _ => is_at_most(own.floor.max(self.key.floor)),
+            }
+        };
+        self.writes().any(may_take)
+    }
+
+    /// True if an addition was made under a renewal of this expiry. A `DEL` or an import could have set it once more.
+    fn is_renewed(&self, at: Wall, setter: &Call, added: &Call) -> bool {
+        let renews = |later: &Call| {
+            matches!(later.act, Act::Expire(_) | Act::Persist)
+                && self.sees(later, setter)
+                && self.sees(added, later)
+                && !self.may_have_passed(at, later.ended_us)
+        };
+        let may_set_again = |call: &Call| matches!(call.act, Act::Remove | Act::Import(_));
+        self.writes().any(renews) && !self.writes().any(may_set_again)
+    }
+
+    fn may_be_taken_by_time(&self, cell: usize, addition: &Addition, read: Option<&Call>) -> bool {
         let added = &self.calls[addition.call];
         let may_take = |reset: &Call| match reset.act.expiry() {
             Some(at) => self.may_expire(at, reset, added, read),
@@ -139,6 +224,11 @@ impl<'a> KeyChecker<'a> {
         // An expired hash or set is reset by each writer that finds it so, however late.
         let is_over =
             self.key.kind == KeyKind::String && self.sees(added, setter) && self.has_passed(at, added.sent_us);
+        !is_over && self.may_run_out(at, setter, read)
+    }
+
+    /// True if the time of an expiry may have come, and no later call has surely cancelled it for all.
+    fn may_run_out(&self, at: Wall, setter: &Call, read: Option<&Call>) -> bool {
         let is_early = |call: &Call| call.fate == WriteFate::Acknowledged && !self.may_have_passed(at, call.ended_us);
         let cancels = |later: &Call| {
             matches!(later.act, Act::Expire(_) | Act::Persist)
@@ -148,7 +238,7 @@ impl<'a> KeyChecker<'a> {
                 && self.writes().all(|other| is_early(other) || self.sees(other, later))
                 && self.key.lost_at_us < Some(setter.sent_us)
         };
-        self.may_have_passed(at, self.now_us) && !is_over && !self.writes().any(cancels)
+        self.may_have_passed(at, self.now_us) && !self.writes().any(cancels)
     }
 
     /// True if no other call can have replaced an `EXPIRE` before its time came.
@@ -156,8 +246,15 @@ impl<'a> KeyChecker<'a> {
         let at = expire.act.expiry().expect("it is an EXPIRE");
         self.writes().all(|other| {
             let is_harmless = match other.act {
-                Act::Expire(_) | Act::Persist => self.sees(other, expire) && self.has_passed(at, other.sent_us),
+                Act::Expire(_) | Act::Persist | Act::Import(_) => {
+                    self.sees(other, expire) && self.has_passed(at, other.sent_us)
+                }
+                // The next write after a `DEL` that has missed the `EXPIRE` has no expiry, nor have its node's earlier ones.
+                Act::Remove if self.has_observed && (other.cell.is_none() || self.key.kind == KeyKind::String) => {
+                    self.sees(other, expire)
+                }
                 Act::Remove | Act::Flush => true,
+                Act::Increment(None) | Act::Overwrite | Act::AddMember | Act::Retype if !self.has_timed => true,
                 Act::Increment(None) | Act::Put | Act::Overwrite if self.key.kind == KeyKind::String => true,
                 // It may take the key for new, and write its head.
                 _ => self.sees(other, expire),
@@ -181,6 +278,8 @@ impl<'a> KeyChecker<'a> {
         let [by_r, by_w] = [self.r_overlaps, self.w_overlaps].map(|overlaps| overlaps[earlier.dc][later.dc]);
         let is_met = match later.act {
             Act::Put => by_w,
+            // An observed remove of increments is never stamped again.
+            Act::Remove if self.has_observed && self.key.kind != KeyKind::Set => by_r,
             // A replica that holds a greater timestamp in the same record has these stamped again.
             Act::Overwrite | Act::AddMember | Act::Remove if later.cell.is_some() && later.cell == earlier.cell => {
                 by_r || by_w

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use torc_core::model::causality::Timestamp;
+use torc_core::model::causality::{Share, Timestamp};
 
 use crate::checkers::Violation;
 use crate::world::disk::Changed;
@@ -17,11 +17,21 @@ pub(crate) struct ShareSteps {
 impl ShareSteps {
     /// Judges one change in a store. Folds are left out: two of them may differ in increments with unknown outcomes.
     pub(crate) fn check(&mut self, changed: &Changed) -> Result<(), Violation> {
-        let shares = changed
-            .after
-            .as_lww()
-            .map_or(&[][..], |record| record.shares.as_slice());
-        for share in shares.iter().filter(|share| !share.is_fold()) {
+        let Some(record) = changed.after.as_lww() else {
+            return Ok(());
+        };
+        let timed = record
+            .shares
+            .as_slice()
+            .iter()
+            .filter(|share| !share.is_fold())
+            .copied();
+        let observed = record.observed_shares().iter().map(|(began, writes)| Share {
+            began: *began,
+            steps: writes.written.count,
+            sum: writes.written.sum,
+        });
+        for share in timed.chain(observed) {
             let known = *self.known.entry((share.began, share.steps)).or_insert(share.sum);
             if known != share.sum {
                 let what = format!("{share:?} of {:?} had the sum {known} at that step", changed.key);

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use torc_core::base::time::{Hlc, Wall};
-use torc_core::model::causality::{LwwRecord, Payload, Record};
+use torc_core::model::causality::{LwwRecord, Payload, Record, Timestamp, Writes};
 use torc_core::model::key::RecordKey;
 
 use crate::checkers::Violation;
@@ -40,8 +40,12 @@ pub(crate) fn check_removed(
         clear_at(host)
     };
     let cleared_at = cleared_at.unwrap_or(Hlc::ZERO);
-    let is_cleared = |lww: &LwwRecord| lww.last_write().hlc <= cleared_at || is_hidden_field(name, lww, world);
-    if is_shown(record, world.now_us) && !record.as_lww().is_some_and(is_cleared) {
+    let is_live = match &**record {
+        Record::Lww(lww) => has_live_write(name, lww, cleared_at, world),
+        Record::Siblings(siblings) => (siblings.siblings.iter())
+            .any(|(_, version)| version.payload != Payload::Tombstone && lasts(version.expires_at, world.now_us)),
+    };
+    if is_live {
         return Violation::new(
             "tombstone GC",
             format!("host {host} forgets {name:?}, which is not dead: {record:?}"),
@@ -101,12 +105,32 @@ fn is_restored_at_former_fallback(host: usize, name: &RecordKey, world: &World) 
     part.is_some_and(|part| !part.names(this.id)) && this.revived_hints.contains(name)
 }
 
-/// True for a field or a member whose key was deleted or has expired, by the head at some host.
-fn is_hidden_field(name: &RecordKey, field: &LwwRecord, world: &World) -> bool {
+/// True if a write in the record may be visible somewhere. That of a field is not if the head at some host hides it.
+fn has_live_write(name: &RecordKey, record: &LwwRecord, cleared_at: Hlc, world: &World) -> bool {
     let head = name.with_sort_key(&[]);
-    let mut heads = (0..world.hosts.len()).filter_map(|host| world.current(host, &head)?.as_lww());
-    let hides = |head: &LwwRecord| field.last_write().hlc <= head.cleared_at || !lasts(head.expires_at(), world.now_us);
-    name.is_field() && heads.any(hides)
+    let heads = (0..world.hosts.len()).filter_map(|host| world.current(host, &head)?.as_lww());
+    let heads = Vec::from_iter(heads.filter(|_| name.is_field()));
+    let latest = Wall(EPOCH_MS + world.now_us / 1_000 + SKEW_MS_MAX);
+    let shows_by_time = |clock: Hlc| {
+        let hides = |head: &&LwwRecord| clock <= head.cleared_at || !lasts(head.expires_at(), world.now_us);
+        clock > cleared_at && lasts(record.expires_at(), world.now_us) && !heads.iter().any(hides)
+    };
+    let shows_as_observed = |began: Timestamp, clock: Hlc| {
+        let has_taken = |head: &LwwRecord| {
+            let writes = head.writer(began.dot.actor.node);
+            writes.is_some_and(|writes| clock <= writes.gone(latest).clock)
+        };
+        began.hlc > cleared_at && !heads.iter().any(|head| began.hlc <= head.floor() || has_taken(head))
+    };
+    let value_shows = if name.is_field() && record.has_observed_value() {
+        shows_as_observed(record.timestamp, record.timestamp.hlc)
+    } else {
+        has_value(record) && shows_by_time(record.timestamp.hlc)
+    };
+    let mut observed = (record.observed_shares().iter()).filter(|(_, writes)| writes.gone(latest) < writes.written);
+    value_shows
+        || (record.shares.as_slice().iter()).any(|share| shows_by_time(share.began.hlc))
+        || observed.any(|(began, writes)| shows_as_observed(*began, writes.written.clock))
 }
 
 /// True if an expiry has come by no healthy clock.
@@ -118,18 +142,6 @@ fn has_value(record: &LwwRecord) -> bool {
     matches!(record.payload, Payload::Value(_) | Payload::Member)
 }
 
-/// True if a version may be visible somewhere.
-fn is_shown(record: &Record, now_us: u64) -> bool {
-    let is_alive = |at| lasts(at, now_us);
-    match record {
-        Record::Siblings(record) => record
-            .siblings
-            .iter()
-            .any(|(_, version)| !matches!(version.payload, Payload::Tombstone) && is_alive(version.expires_at)),
-        Record::Lww(record) => (has_value(record) || !record.shares.is_empty()) && is_alive(record.expires_at()),
-    }
-}
-
 /// True if `old` holds a value that the collected record had replaced.
 fn would_revive(old: &Record, forgotten: &Record) -> bool {
     match (old, forgotten) {
@@ -139,8 +151,14 @@ fn would_revive(old: &Record, forgotten: &Record) -> bool {
         }),
         (Record::Lww(old), Record::Lww(forgotten)) => {
             let mut shares = old.shares.as_slice().iter();
+            let is_taken = |(began, writes): &(Timestamp, Writes)| {
+                let takes = |(other, its): &(Timestamp, Writes)| other == began && its.taken > writes.taken;
+                !writes.is_all_taken()
+                    && (began.hlc <= forgotten.floor() || forgotten.observed_shares().iter().any(takes))
+            };
             (old.timestamp < forgotten.timestamp && has_value(old))
                 || shares.any(|share| share.began <= forgotten.timestamp)
+                || old.observed_shares().iter().any(is_taken)
         }
         (Record::Siblings(_), Record::Lww(_)) | (Record::Lww(_), Record::Siblings(_)) => false,
     }

@@ -1,13 +1,15 @@
 //! Scenarios of counters that merge. A *share* is what one coordinator has added to a counter, and a *fold* replaces
 //! several old shares by their sum.
 
+use torc_core::base::features;
 use torc_core::base::id::BucketId;
 use torc_core::model::bucket::{Bucket, Conflict};
-use torc_core::model::causality::{Share, ShareLimits};
+use torc_core::model::causality::ShareLimits;
 use torc_core::model::keyspace::{ExpireIf, Update};
 use torc_core::model::quorum::QuorumSize::{self, All, One, Quorum};
 use torc_core::protocol::work::Work;
 
+use crate::history::merging::stores::is_folded;
 use crate::scenarios::fixture::{A, B, BUCKET, Fixture, SOURCE, TARGET, goal};
 use crate::setup::merging::MergingPlan;
 use crate::world::lifecycle::Death;
@@ -31,7 +33,9 @@ pub(crate) fn a_fold_meets_a_step_in_a_hint(seed: u64) {
     }
     assert_eq!(fixture.get(A, All, &[]), ["1101"], "the hint is not the only copy");
     increment(&mut fixture, 10_000, One);
-    assert!(has_fold(&fixture, A) && has_fold(&fixture, B));
+    // With observed removes, a fold waits until the replicas have that step.
+    let is_folded = !fixture.cluster().has_feature(features::RELEASE_0_5);
+    assert_eq!([A, B].map(|host| has_fold(&fixture, host)), [is_folded; 2]);
     fixture.world.pause_work(fallback, Work::Hints, false);
     fixture.until(|fixture| fixture.world.hosts[fallback].disk.hints() == 0);
     assert_eq!(fixture.get(A, All, &[]), ["11111"]);
@@ -137,7 +141,7 @@ fn has_fold(fixture: &Fixture, host: usize) -> bool {
         .world
         .current(host, &fixture.name())
         .and_then(|record| record.as_lww());
-    record.is_some_and(|counter| counter.shares.as_slice().iter().any(Share::is_fold))
+    record.is_some_and(is_folded)
 }
 
 /// A third share has the first two folded.

@@ -33,6 +33,7 @@ mod rebuilds;
 mod redis_port;
 mod relays;
 mod repairs;
+mod resets;
 mod retries;
 mod scrubs;
 mod slow_disks;
@@ -200,6 +201,17 @@ const SCENARIOS: &[(&str, Scenario)] = named![
     repairs::a_replica_returns_with_a_slow_disk,
     repairs::a_replica_returns_without_trees,
     repairs::buckets_are_dropped_beside_writes,
+    resets::a_field_arrives_without_its_head,
+    resets::a_fold_meets_a_reset,
+    resets::a_fold_meets_an_expired_share,
+    resets::a_head_arrives_without_its_field,
+    resets::a_key_begins_its_next_life,
+    resets::a_key_is_created_on_both_sides,
+    resets::a_renewal_is_cut_off,
+    resets::a_set_comes_between_a_reset_and_an_increment,
+    resets::an_export_is_older_than_an_expiry,
+    resets::resets_spare_what_they_have_not_seen,
+    resets::writes_outlive_a_del_and_still_expire,
     retries::a_fallback_answers_before_the_replica,
     scrubs::a_node_restarts_in_every_pass,
     scrubs::clients_leave_no_time,

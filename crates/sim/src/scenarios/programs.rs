@@ -69,7 +69,7 @@ fn key_of(fixture: &Fixture) -> String {
     String::from_utf8_lossy(&fixture.name().partition_key()).into()
 }
 
-fn transaction(commands: &[&[&str]]) -> Program {
+pub(super) fn transaction(commands: &[&[&str]]) -> Program {
     RedisPrograms::transaction(commands).expect("a program can run these")
 }
 

@@ -1,6 +1,7 @@
 //! The setup of a run about counters and sets that merge. Its second bucket is the merging one, and only the clients of
 //! `workloads::merging` work.
 
+use torc_core::base::features;
 use torc_core::model::bucket::Conflict;
 use torc_core::model::causality::ShareLimits;
 use torc_core::model::quorum::QuorumSize;
@@ -25,6 +26,12 @@ pub struct MergingPlan {
 }
 
 impl Setup {
+    /// True if observed removes are in force from the start of the run.
+    #[must_use]
+    pub(crate) fn observes_throughout(&self) -> bool {
+        self.releases.first_features & features::RELEASE_0_5 != 0
+    }
+
     pub(super) fn make_merging(&mut self) {
         let mut rng = Rng::new(self.seed, STREAM);
         self.nodes = rng.pick(&[1, 2, 3, 3, 3, 3, 4, 4, 5]);

@@ -7,8 +7,10 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use torc_core::base::id::RequestId;
 use torc_core::base::time::Wall;
-use torc_core::model::causality::Value;
-use torc_core::model::command::{Clear, Command, Get, Options, Put, PutAction, PutContext, Ttl, UpdateKey, ViewKey};
+use torc_core::model::causality::{LwwRecord, Record, Value};
+use torc_core::model::command::{
+    Clear, Command, Get, Import, Options, Put, PutAction, PutContext, Ttl, UpdateKey, ViewKey,
+};
 use torc_core::model::keyspace::{ExpireIf, ExpiryChange, KeyKind, KeyView, Position, Update, UpdateReply, Want};
 use torc_core::model::outcome::{Cause, Certainty, Outcome};
 
@@ -41,9 +43,13 @@ enum Usage {
     /// It is not reset, but expires again and again.
     Expiring,
     ResetAndExpiring,
+    /// It expires, and earlier copies of its members are imported.
+    Imported,
+    /// It is reset and expires, and may become a counter or a hash in between.
+    Retyped,
 }
 
-const KEYS: [(KeyKind, &[&str], Usage); 10] = [
+const KEYS: [(KeyKind, &[&str], Usage); 12] = [
     (KeyKind::String, &[""], Usage::Added),
     (KeyKind::String, &[""], Usage::Added),
     (KeyKind::String, &[""], Usage::Reset),
@@ -54,6 +60,8 @@ const KEYS: [(KeyKind, &[&str], Usage); 10] = [
     (KeyKind::Hash, &["f", "g"], Usage::ResetAndExpiring),
     (KeyKind::Set, &["a", "b", "c"], Usage::Reset),
     (KeyKind::Set, &["a", "b"], Usage::ResetAndExpiring),
+    (KeyKind::Set, &["a", "b", "c"], Usage::Imported),
+    (KeyKind::Set, &["a", "b"], Usage::Retyped),
 ];
 
 #[derive(Clone, Copy, Debug)]
@@ -72,6 +80,8 @@ pub(crate) struct MergingClients {
     busy_until_us: u64,
     until_us: u64,
     additions_max: usize,
+    /// The head and the first member of the imported key, as a replica has once held them.
+    saved: Option<[Record; 2]>,
 }
 
 impl MergingClients {
@@ -90,6 +100,7 @@ impl MergingClients {
             busy_until_us: world.setup.hostile_us,
             until_us,
             additions_max: ADDITIONS_MAX - ADDITIONS_SAVED,
+            saved: None,
         }
     }
 
@@ -151,13 +162,18 @@ impl MergingClients {
     fn judge(&mut self, sent: InFlight, outcome: &Outcome, history: &History, world: &World) -> Result<(), Violation> {
         let call = self.history.calls[sent.call].clone();
         bounds::check_time(sent.host, call.sent_us, u64::from(TIMEOUT_MS), world)?;
+        let is_retyped = KEYS[sent.key].2 == Usage::Retyped;
         let fate = match outcome {
-            Outcome::Failed(failure) if is_mistake(&failure.cause) => {
+            Outcome::Failed(failure)
+                if is_mistake(&failure.cause) && !(is_retyped && failure.cause == Cause::WrongType) =>
+            {
                 return Violation::new("merging", format!("{call:?} on m{} gave {failure:?}", sent.key));
             }
             Outcome::Failed(failure) if failure.certainty == Certainty::NotApplied => WriteFate::NotApplied,
             Outcome::Failed(_) => WriteFate::Unknown,
-            Outcome::Updated(UpdateReply::Integer(0), _) if !call.act.adds() => WriteFate::NotApplied,
+            Outcome::Updated(UpdateReply::Integer(0) | UpdateReply::Value(None), _) if !call.act.adds() => {
+                WriteFate::NotApplied
+            }
             _ => WriteFate::Acknowledged,
         };
         self.history.end(sent.key, sent.call, fate, history, world);
@@ -178,9 +194,16 @@ impl MergingClients {
     ) -> Result<(), Violation> {
         let this = &self.history.keys[key];
         let checker = KeyChecker::new(&self.history, key, &history.keys[this.head], world);
+        let is_retyped = KEYS[key].2 == Usage::Retyped;
+        // A counter hides all members. As fields of a hash they still show.
+        let kind = match outcome {
+            Outcome::View(view, _) if is_retyped && matches!(**view, KeyView::String { .. }) => return Ok(()),
+            Outcome::View(view, _) if is_retyped && matches!(**view, KeyView::Hash { .. }) => KeyKind::Hash,
+            _ => this.kind,
+        };
         let named = read.and_then(|read| read.cell);
         for cell in (0..this.cells.len()).filter(|cell| named.is_none_or(|named| named == *cell)) {
-            let judged = match shown(outcome, this.kind, &this.cells[cell].field) {
+            let judged = match shown(outcome, kind, &this.cells[cell].field) {
                 Ok(shown) => checker.check(cell, read, shown),
                 Err(what) => Violation::new("merging", what.into()),
             };
@@ -201,6 +224,9 @@ impl MergingClients {
     }
 
     fn send(&mut self, key: usize, host: usize, history: &History, world: &mut World) {
+        if KEYS[key].2 == Usage::Imported && self.saved.is_none() {
+            self.save(key, history, world);
+        }
         let (act, cell) = self.draw(key, world);
         let command = self.command(key, act, cell, history, world);
         let Some(request) = world.request(host, command) else {
@@ -218,12 +244,22 @@ impl MergingClients {
         self.in_flight.insert(request, InFlight { key, call, host });
     }
 
+    fn save(&mut self, key: usize, history: &History, world: &World) {
+        let this = &self.history.keys[key];
+        let host = history.keys[this.head].replicas[0];
+        let [head, member] = [this.head, this.cells[0].record].map(|id| world.believed(host, &history.keys[id].name));
+        if let (Some(head), Some(member)) = (head, member.filter(|member| !member.is_tombstone())) {
+            self.saved = Some([Record::clone(head), Record::clone(member)]);
+        }
+    }
+
     fn draw(&mut self, key: usize, world: &World) -> (Act, Option<usize>) {
         let (kind, fields, usage) = KEYS[key];
         let cell = self.rng.index(fields.len());
         let whole = (kind == KeyKind::String).then_some(cell);
-        let is_reset = matches!(usage, Usage::Reset | Usage::ResetAndExpiring);
-        let expires = matches!(usage, Usage::Expiring | Usage::ResetAndExpiring);
+        let is_reset = matches!(usage, Usage::Reset | Usage::ResetAndExpiring | Usage::Retyped);
+        let expires = !matches!(usage, Usage::Added | Usage::Reset);
+        let usage = Some(usage).filter(|_| world.setup.observes_throughout());
         let has_flushes = world.setup.merging.is_some_and(|plan| plan.has_flushes);
         let soon = Wall(EPOCH_MS + world.now_us / 1_000 + self.rng.log_between(200, 15_000));
         let (act, cell) = match (self.rng.below(100), kind) {
@@ -235,6 +271,10 @@ impl MergingClients {
             (30..36, KeyKind::Hash) | (24..45, KeyKind::Set) if is_reset => (Act::Remove, Some(cell)),
             (45..55, _) if expires => (Act::Expire(soon), None),
             (55..58, _) if expires => (Act::Persist, None),
+            (58..70, _) if let (Some(Usage::Imported), Some([head, _])) = (usage, &self.saved) => {
+                (Act::Import(head.as_lww().and_then(LwwRecord::expires_at)), Some(0))
+            }
+            (58..75, _) if usage == Some(Usage::Retyped) => (Act::Retype, None),
             (_, KeyKind::Set) => (Act::AddMember, Some(cell)),
             (58..80, KeyKind::String) if expires => (Act::Increment(Some(soon)), whole),
             _ => (Act::Increment(None), Some(cell)),
@@ -277,6 +317,16 @@ impl MergingClients {
                     options,
                 });
             }
+            (Act::Import(_), _) => {
+                let targets = [target, history.keys[named.record].target.clone()];
+                let records = Vec::from_iter(targets.into_iter().zip(self.saved.clone().into_iter().flatten()));
+                return Command::Import(Import { records, options });
+            }
+            (Act::Retype, _) if self.rng.percent(50) => Update::Incr {
+                by: 1,
+                expires_at: None,
+            },
+            (Act::Retype, _) => Update::HashSet(vec![("other".into(), value)]),
             (Act::Increment(expires_at), KeyKind::String) => Update::Incr { by, expires_at },
             (Act::Increment(_), _) => Update::HashIncr { field, by },
             (Act::Overwrite, KeyKind::String) => Update::Set {
@@ -288,6 +338,7 @@ impl MergingClients {
             (Act::AddMember, _) => Update::SetAdd(vec![field]),
             (Act::Remove, KeyKind::Hash) if cell.is_some() => Update::HashDel(vec![field]),
             (Act::Remove, KeyKind::Set) if cell.is_some() => Update::SetRemove(vec![field]),
+            (Act::Remove, KeyKind::String) if self.rng.percent(30) => Update::GetDel,
             (Act::Remove, _) => Update::Del,
             (Act::Expire(at), _) => Update::Expire {
                 at,
@@ -303,7 +354,7 @@ impl MergingClients {
     }
 }
 
-/// True for the refusals that blame the command. No key changes its type here, and no total overflows.
+/// True for the refusals that blame the command. No total overflows here.
 fn is_mistake(cause: &Cause) -> bool {
     matches!(cause, Cause::WrongType | Cause::WrongMode(_))
         || matches!(cause, Cause::BadRequest(text) if !text.contains("data centre"))
@@ -328,7 +379,7 @@ fn shown(outcome: &Outcome, kind: KeyKind, field: &Bytes) -> Result<Option<i128>
     };
     match text {
         None => Ok(None),
-        Some(_) if kind == KeyKind::Set => Ok(Some(1)),
+        Some(text) if text.is_empty() => Ok(Some(1)),
         Some(text) => number_in(text).map(Some).ok_or("it is no number"),
     }
 }

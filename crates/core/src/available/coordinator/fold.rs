@@ -1,4 +1,4 @@
-//! Folds the old [shares](crate::model::causality::Share) of a counter into one. A fold hides what it has missed, so it
+//! Folds the old shares of a counter into one. A fold hides what it has missed, so it
 //! must know the last acknowledged step of each. It reads in three rounds, and gives up unless all nodes answer:
 //! ```text
 //! replicas: which shares are closed at all? ─▶ hints, wherever they may be ─▶ replicas again ─▶ the fold is sent
@@ -16,7 +16,8 @@ use crate::base::id::{Epoch, NodeId, Place};
 use crate::base::limits::{CLOCK_SKEW_MS_MAX, PAGE_BYTES_MAX};
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::{Hlc, Wall};
-use crate::model::causality::{LwwRecord, Record, Shares};
+use crate::model::causality::Record;
+use crate::model::causality::folding::{CounterCopy, FoldedBelow};
 use crate::model::key::RecordKey;
 use crate::model::read::ReadWant;
 use crate::model::storage::Space;
@@ -49,23 +50,24 @@ pub(crate) struct Folding {
     attempt: u16,
     waiting: SmallVec<[NodeId; 6]>,
     /// The merge of all answers.
-    record: LwwRecord,
-    /// The clear of the partition, or of the field's hash.
+    merged: CounterCopy,
+    /// The clear of the partition.
     cleared_at: Hlc,
-    /// The shares that began below this clock are folded.
-    below: Hlc,
+    below: FoldedBelow,
+    /// The replicas' answers.
+    copies: Vec<CounterCopy>,
 }
 
 /// Has a record folded if it has many shares, and all nodes that may hold a step of them can be asked.
 #[inline]
 pub(crate) fn ask_if_long(key: &RecordKey, record: &Record, site: &mut Site) {
     let Record::Lww(record) = record else { return };
-    let shares = record.shares.as_slice().len();
+    let shares = record.foldable_shares();
     if shares <= site.share_limits.folded_from {
         return site.failed_folds.forget(key);
     }
-    let below = record.shares.closed_below(site.share_limits).min(old_below(site));
-    if site.folding.len() >= FOLDS_MAX || record.shares.fold_below(below).is_none() {
+    let below = old_below(site).closed_in(record, site.share_limits);
+    if site.folding.len() >= FOLDS_MAX || !record.has_two_shares_below(below) {
         return;
     }
     let place = site.routing.place_of(key);
@@ -87,9 +89,9 @@ fn check_possible(place: Place, site: &Site) -> Result<(), FoldError> {
 }
 
 /// No healthy clock is below this reading, so a replica that has lost its disk begins no share within a fold.
-fn old_below(site: &Site) -> Hlc {
+fn old_below(site: &Site) -> FoldedBelow {
     let now = site.now.wall.max(site.clock.last().wall());
-    Hlc::at(Wall(now.0.saturating_sub(CLOCK_SKEW_MS_MAX)))
+    FoldedBelow::both(Hlc::at(Wall(now.0.saturating_sub(CLOCK_SKEW_MS_MAX))))
 }
 
 fn replicas(place: Place, site: &Site) -> SmallVec<[NodeId; 6]> {
@@ -114,7 +116,8 @@ impl Folding {
             round: Round::Closing,
             attempt: 0,
             waiting: SmallVec::new(),
-            record: LwwRecord::default(),
+            merged: CounterCopy::default(),
+            copies: Vec::new(),
             cleared_at: Hlc::ZERO,
             below: old_below(site),
         };
@@ -140,7 +143,7 @@ impl Folding {
             }
             _ => return OperationProgress::Continue,
         };
-        let shares = self.record.shares.as_slice().len();
+        let shares = self.merged.counter.foldable_shares();
         site.failed_folds.report(&self.key, result, shares, site.now.time);
         site.folding.remove(&self.key);
         OperationProgress::Done
@@ -187,27 +190,21 @@ impl Folding {
     }
 
     fn absorb(&mut self, answer: &ReadAnswer, site: &Site) {
-        let mut closed_below = Hlc::ZERO;
-        for (key, record) in &answer.records {
-            let Record::Lww(record) = &**record else { continue };
-            if *key == self.key {
-                closed_below = record.shares.closed_below(site.share_limits);
-                self.record.merge(record);
-            } else {
-                self.cleared_at = self.cleared_at.max(record.cleared_at);
-            }
-        }
+        let copy = CounterCopy::of(&self.key, &answer.records);
+        self.merged.merge(&copy);
         let clears = answer.cleared.iter().map(|clear| clear.2);
         self.cleared_at = clears.fold(self.cleared_at, Hlc::max);
         if self.round == Round::Closing {
-            self.below = self.below.min(closed_below);
+            self.below = self.below.closed_in(&copy.counter, site.share_limits);
+        }
+        if self.round != Round::Hints {
+            self.copies.push(copy);
         }
     }
 
     fn send_fold(&mut self, site: &mut Site) -> Result<(), FoldError> {
-        let mut record = self.record.without_hidden(self.cleared_at);
-        let fold = record.shares.fold_below(self.below).ok_or(FoldError::NothingClosed)?;
-        record.shares.merge(&Shares::of(fold));
+        let folded = (self.merged).folded(&self.copies, self.below, self.cleared_at, site.now.wall);
+        let record = folded.ok_or(FoldError::NothingClosed)?;
         let records = vec![(self.key.clone(), Arc::new(Record::Lww(record)))];
         site.ask_merge(&replicas(self.place, site), None, records, Space::NotNeeded);
         site.stats.folded_counters += 1;

@@ -1,8 +1,5 @@
-//! Import: merges whole exported records at w replicas, those of a partition with one read and one write. Dots,
-//! contexts and expiry are kept, so importing is idempotent. In last-writer-wins buckets, what was deleted or cleared
-//! since gets a new timestamp, so that a backup restores what it holds. A record is untrusted input: merged with the
-//! existing one it may not exceed the limits of a put, and a clock in the future is not taken over, since a later `DEL`
-//! of a hash would not hide such a field.
+//! Import: merges whole exported records at w replicas, those of a partition with one read and one write.
+//! [The rules](crate::available::imported) say what becomes of each record.
 //!
 //! A bucket that is *hidden* from clients takes every record of its kind as it is, without a read. Only a restore can
 //! reach it, and a backup holds the results of merges at the replicas, which may exceed any limit of a put.
@@ -14,13 +11,9 @@ use crate::available::coordinator::merged::Merged;
 use crate::available::coordinator::read_round::{ReadRound, RoundState, Sources};
 use crate::available::coordinator::replicate::{Replication, ReplicationState, StampedBy, Write};
 use crate::available::coordinator::validate::{self, CheckedTarget};
-use crate::base::limits::{
-    CLOCK_AHEAD_MS_MAX, CONTEXT_ENTRIES_MAX, CONTEXT_TOKEN_CHARS_MAX, FIELDS_BYTES_MAX, IMPORT_BYTES_MAX,
-    REQUEST_RECORDS_MAX, SHARES_MAX, STEP_RECORDS_MAX,
-};
-use crate::base::time::{Hlc, Wall};
-use crate::model::bucket::{Bucket, Conflict};
-use crate::model::causality::{ClientContext, Expiry, LwwRecord, Payload, Record, SiblingsRecord, token};
+use crate::available::imported::{self, fits};
+use crate::base::limits::{FIELDS_BYTES_MAX, STEP_RECORDS_MAX};
+use crate::model::causality::{ClientContext, Lifetime, Record};
 use crate::model::command::{self, Options};
 use crate::model::key::RecordKey;
 use crate::model::outcome::{Cause, Failure, Outcome, Written};
@@ -42,6 +35,8 @@ pub(crate) struct Importing {
     size: QuorumSize,
     /// In key order.
     records: Records,
+    /// The lifetime that each record has brought.
+    lifetimes: Vec<Lifetime>,
     stage: Stage,
 }
 
@@ -96,10 +91,11 @@ impl Importing {
         let plan = validate::plan(&command.records[0].0, site)?;
         let mut records = Records::with_capacity(command.records.len());
         for (target, record) in command.records {
-            fits(&plan.bucket, &record)?;
+            fits(&plan.bucket, &record, validate::value)?;
             let key = site.record_key(&plan.bucket, &target.key, &target.sort);
             records.push((key, Arc::new(record)));
         }
+        let lifetimes = imported::prepare(&mut records, &plan.bucket, site);
         let size = plan.write_size(
             &Options {
                 strict: true,
@@ -108,6 +104,7 @@ impl Importing {
             site,
         )?;
         let stage = if plan.bucket.is_hidden {
+            imported::add_writers(&mut records, &lifetimes);
             Stage::Spreading(replication(meta, &plan, size, &records, site))
         } else {
             let read_size = plan.read_size(&options, site)?;
@@ -123,6 +120,7 @@ impl Importing {
             plan,
             size,
             records,
+            lifetimes,
             stage,
         });
         // The quorum may be out of reach from the start.
@@ -166,32 +164,14 @@ impl Importing {
             let text = "this node's clock is too far off its peers'; set it right, or import at another node";
             return Err(Failure::refused(Cause::Unavailable(text.into())));
         }
-        // The head (main record) of a hash among the imported records hides its fields just as a stored one does. It
-        // sorts before them.
-        let mut brought_head: Option<(RecordKey, Hlc)> = None;
-        for (key, record) in &mut self.records {
-            let mut cleared_at = merged.cleared_at(key);
-            if key.is_field() {
-                let head = key.with_sort_key(&[]);
-                let held = merged.record(&head).and_then(|held| held.as_lww());
-                let brought = brought_head.as_ref().filter(|brought| brought.0 == head);
-                cleared_at = cleared_at.max(held.map_or(Hlc::ZERO, |held| held.cleared_at));
-                cleared_at = cleared_at.max(brought.map_or(Hlc::ZERO, |brought| brought.1));
-            }
-            reconcile_one(record, merged.record(key), cleared_at, &self.plan.bucket, site)?;
-            if let Some(head) = record.as_lww()
-                && key.sort_key().is_empty()
-            {
-                brought_head = Some((key.clone(), head.cleared_at));
-            }
-        }
-        Ok(())
+        let held = |key: &RecordKey| (merged.record(key).cloned(), merged.cleared_at(key));
+        imported::reconcile(&mut self.records, &self.lifetimes, held, &self.plan.bucket, site)
     }
 
     fn on_spread(&self, state: ReplicationState, lacks_space: bool, site: &mut Site) -> OperationProgress {
         match state {
             ReplicationState::Reached(answered) => {
-                let context = match &*self.records[0].1 {
+                let context = match &*self.records[self.records.len() - 1].1 {
                     Record::Siblings(record) => ClientContext::Dots(record.context().clone()),
                     Record::Lww(record) => ClientContext::Clock(record.highest()),
                 };
@@ -217,69 +197,6 @@ fn names_of(records: &Records) -> Vec<RecordKey> {
     names
 }
 
-/// Makes an imported record into the one to write. `held` is what the replicas have. `cleared_at` is the clock of the
-/// last FLUSHDB, or deletion of the hash, which hides all records up to it.
-fn reconcile_one(
-    record: &mut Arc<Record>,
-    held: Option<&Arc<Record>>,
-    cleared_at: Hlc,
-    bucket: &Bucket,
-    site: &mut Site,
-) -> Result<(), Failure> {
-    let wall = site.now.wall;
-    if let Some(held) = held
-        && let mut both = Record::clone(record)
-        && both.merge(held).is_ok()
-    {
-        check_limits(bucket, &both, Some(held))?;
-    }
-    let is_ahead = |record: &Record| record.latest().0 > wall.0.saturating_add(CLOCK_AHEAD_MS_MAX);
-    // If the replicas' own record is in the future too, the two clocks can be compared. But a forged one must leave
-    // room for later writes.
-    let has_room = record.latest() <= Hlc::IMPOSSIBLE.possible().wall();
-    let is_comparable = has_room && held.is_some_and(|held| is_ahead(held));
-    if is_ahead(record) && !is_comparable {
-        let is_visible = |held: &&Arc<Record>| held.as_lww().is_some_and(|held| held.is_visible(wall, cleared_at));
-        // Nothing tells which value is newer. The existing one stays, so a second import undoes no later write.
-        *record = match held.filter(is_visible) {
-            Some(held) => Arc::clone(held),
-            None => Arc::new(Record::clone(record).no_later_than(wall)),
-        };
-    }
-    if let Record::Lww(brought) = &**record
-        && let Some(floor) = deleted_at(brought, held.and_then(|held| held.as_lww()), cleared_at, wall)
-    {
-        *record = Arc::new(Record::Lww(stamped_anew(&brought.totalled(Hlc::ZERO), floor, site)));
-    }
-    Ok(())
-}
-
-/// The clock of the key's deletion, if that hides the imported record or a part of its count, and nothing newer is
-/// there.
-fn deleted_at(brought: &LwwRecord, held: Option<&LwwRecord>, cleared_at: Hlc, wall: Wall) -> Option<Hlc> {
-    let mut merged = brought.clone();
-    held.into_iter().for_each(|held| merged.merge(held));
-    let shown = |record: &LwwRecord, cleared_at| record.totalled(cleared_at).payload.clone();
-    let is_cut = !brought.shares.is_empty()
-        && !held.is_some_and(|held| held.is_visible(wall, cleared_at))
-        && shown(&merged, cleared_at) != shown(brought, Hlc::ZERO);
-    let is_hidden = brought.is_visible(wall, Hlc::ZERO) && (is_cut || !merged.is_visible(wall, cleared_at));
-    is_hidden.then(|| merged.highest().max(cleared_at))
-}
-
-/// The same value with the same expiry, written now.
-fn stamped_anew(brought: &LwwRecord, floor: Hlc, site: &mut Site) -> LwwRecord {
-    let timestamp = site.stamper.next_timestamp(&mut site.clock, site.now.wall, floor);
-    let at = brought.expires_at();
-    LwwRecord {
-        timestamp,
-        payload: brought.payload.clone(),
-        cleared_at: brought.cleared_at,
-        expiry: Expiry { timestamp, at },
-        ..LwwRecord::default()
-    }
-}
-
 /// Sends the records to every reachable replica, this node included.
 fn replication(meta: Meta, plan: &CheckedTarget, size: QuorumSize, records: &Records, site: &mut Site) -> Replication {
     let write = Write {
@@ -293,87 +210,4 @@ fn replication(meta: Meta, plan: &CheckedTarget, size: QuorumSize, records: &Rec
     replication.yields = true;
     replication.ask_own(site);
     replication
-}
-
-/// The record is of the bucket's kind, and within its limits.
-fn fits(bucket: &Bucket, record: &Record) -> Result<(), Failure> {
-    let check = |payload: &Payload| match payload {
-        Payload::Value(value) => validate::value(value, bucket),
-        _ => Ok(()),
-    };
-    match (bucket.conflict, record) {
-        (Conflict::Siblings, Record::Lww(_)) => return Err(other_kind(bucket, "keeps siblings", "last-writer-wins")),
-        (Conflict::Lww | Conflict::Merge, Record::Siblings(_)) => {
-            return Err(other_kind(bucket, "is last-writer-wins", "siblings"));
-        }
-        (Conflict::Lww, Record::Lww(record)) if record.needs_merging() => {
-            return Err(other_kind(bucket, "has no counters or sets", "merging"));
-        }
-        _ if bucket.is_hidden => return Ok(()),
-        (Conflict::Siblings, Record::Siblings(record)) => {
-            record
-                .siblings
-                .iter()
-                .try_for_each(|(_, version)| check(&version.payload))?;
-        }
-        (Conflict::Lww | Conflict::Merge, Record::Lww(record)) => check(&record.payload)?,
-    }
-    check_limits(bucket, record, None)
-}
-
-/// Checks that the merged record is within the limits of a put, unless the existing one exceeds them as much.
-fn check_limits(bucket: &Bucket, merged: &Record, held: Option<&Record>) -> Result<(), Failure> {
-    let too_much = |what: String| {
-        let text = format!("the key would {what}; write it anew where it comes from, and export it again");
-        Err(validate::bad_request(text))
-    };
-    // A record has a request record for each request id that it remembers. A sibling may have two, if two replicas
-    // coordinated its request.
-    let most = REQUEST_RECORDS_MAX + 2 * bucket.siblings_max as usize;
-    let marks = merged.marks().as_slice().len();
-    if marks > most.max(held.map_or(0, |held| held.marks().as_slice().len())) {
-        return too_much(format!("remember {marks} requests, and can remember {most}"));
-    }
-    let shares_in = |record: &Record| record.as_lww().map_or(0, |record| record.shares.as_slice().len());
-    let most = 2 * SHARES_MAX;
-    let shares = shares_in(merged);
-    if shares > most.max(held.map_or(0, shares_in)) {
-        return too_much(format!("have {shares} shares, and can have {most}"));
-    }
-    let Some(merged) = merged.as_siblings() else {
-        return Ok(());
-    };
-    let nothing = SiblingsRecord::default();
-    let held = held.and_then(Record::as_siblings).unwrap_or(&nothing);
-    let limit = bucket.siblings_max;
-    let actual = merged.siblings.len() as u32;
-    if actual > limit && merged.siblings.len() > held.siblings.len() {
-        return Err(Failure::refused(Cause::TooManySiblings { limit, actual }));
-    }
-    // More than a put may leave: concurrent puts at different replicas add up, and their backup must still be
-    // restorable.
-    let most = IMPORT_BYTES_MAX as u64;
-    let bytes = merged.value_bytes();
-    if bytes > most.max(held.value_bytes()) {
-        return too_much(format!("have siblings of {bytes} bytes, and can have {most}"));
-    }
-    let most = CONTEXT_ENTRIES_MAX + limit as usize;
-    let entries = merged.seen.entries();
-    if entries > most.max(held.seen.entries()) {
-        return too_much(format!("have a context of {entries} entries, and can have {most}"));
-    }
-    if merged.seen != held.seen && !token::fits(&merged.seen) {
-        return too_much(format!(
-            "have a context that does not fit into {CONTEXT_TOKEN_CHARS_MAX} characters"
-        ));
-    }
-    Ok(())
-}
-
-fn other_kind(bucket: &Bucket, is: &str, other: &str) -> Failure {
-    let text = format!(
-        "bucket '{}' {is}, and the record comes from a {other} bucket; import it into one of its own kind",
-        bucket.name
-    );
-    validate::bad_request(text)
 }

@@ -17,8 +17,8 @@ use crate::base::time::{Hlc, Time, Wall};
 use crate::model::causality::Record;
 use crate::model::command::{self, KeysStart, KeysWant};
 use crate::model::key::{RecordKey, after_prefix};
-use crate::model::keyspace::KeyKind;
-use crate::model::keyspace::listed::{fields_cleared_at, listed_as};
+use crate::model::keyspace::listed::{as_exported, listed_as};
+use crate::model::keyspace::{KeyKind, expiry_of};
 use crate::model::outcome::{Answered, KeyItem, KeysPage, Outcome};
 use crate::site::Site;
 use crate::site::event::Event;
@@ -186,41 +186,33 @@ impl Walking {
             return;
         }
         let is_first = !std::mem::replace(&mut self.is_given, true);
+        let expires_at = match self.head.as_deref() {
+            Some(Record::Lww(head)) => expiry_of(head, cleared_at, wall),
+            Some(Record::Siblings(head)) => head.siblings.iter().filter_map(|(_, version)| version.expires_at).max(),
+            None => None,
+        };
+        let shown = (kind, expires_at);
         match self.want {
             KeysWant::Count { .. } => self.counted += u64::from(is_first),
-            KeysWant::Keys(_) if is_first => self.give(name, Bytes::new(), kind, None),
+            KeysWant::Keys(_) if is_first => self.give(name, Bytes::new(), shown, None),
             KeysWant::Keys(_) => {}
-            KeysWant::Records(_) => self.give(name, name.sort_key_bytes(), kind, None),
+            KeysWant::Records(_) => self.give(name, name.sort_key_bytes(), shown, None),
             KeysWant::Whole(_) => {
-                // Return the head before the first field: only the head says when the hash expires and what it
-                // replaced.
-                if kind != KeyKind::String
-                    && is_first
-                    && let Some(head) = self.head.clone()
-                {
-                    self.give(name, Bytes::new(), kind, Some(head));
+                // Return the head before the first field: only the head says what the hash has replaced.
+                if let Some(head) = self.head.as_ref().filter(|_| kind != KeyKind::String && is_first) {
+                    let head = as_exported(&name.with_sort_key(&[]), head, None, cleared_at, wall);
+                    self.give(name, Bytes::new(), shown, Some(head));
                 }
-                let head = match self.head.as_deref() {
-                    Some(head) if name.is_field() => head.as_lww(),
-                    _ => None,
-                };
-                let record = match record.as_lww().filter(|counter| !counter.shares.is_empty()) {
-                    Some(counter) => Arc::new(Record::Lww(counter.without_hidden(fields_cleared_at(head, cleared_at)))),
-                    None => Arc::clone(record),
-                };
-                self.give(name, name.sort_key_bytes(), kind, Some(record));
+                let record = as_exported(name, record, self.head.as_deref(), cleared_at, wall);
+                self.give(name, name.sort_key_bytes(), shown, Some(record));
             }
         }
     }
 
-    fn give(&mut self, name: &RecordKey, sort: Bytes, kind: KeyKind, record: Option<Arc<Record>>) {
+    fn give(&mut self, name: &RecordKey, sort: Bytes, shown: (KeyKind, Option<Wall>), record: Option<Arc<Record>>) {
+        let (kind, expires_at) = shown;
         let key = Bytes::copy_from_slice(&name.partition_key());
         self.bytes += key.len() + sort.len() + 64 + record.as_ref().map_or(0, |record| record.weight());
-        let expires_at = match self.head.as_deref() {
-            Some(Record::Lww(head)) => head.expires_at(),
-            Some(Record::Siblings(head)) => head.siblings.iter().filter_map(|(_, version)| version.expires_at).max(),
-            None => None,
-        };
         self.items.push(KeyItem {
             expires_at,
             key,

@@ -15,7 +15,7 @@ use crate::base::time::Hlc;
 use crate::model::causality::Record;
 use crate::model::command;
 use crate::model::key::{RecordKey, after_prefix};
-use crate::model::keyspace::listed::{field_is_visible, fields_cleared_at};
+use crate::model::keyspace::listed::shown_field;
 use crate::model::outcome::{Answered, Failure, Item, Listed, Outcome};
 use crate::model::quorum::QuorumSize;
 use crate::model::read::ReadWant;
@@ -134,15 +134,16 @@ impl Listing {
         let wall = site.expiry_wall();
         let cleared_at = merged.cleared_at(&self.plan.key);
         let head = self.head.as_deref().and_then(Record::as_lww);
-        if let (true, Some(field)) = (key.is_field(), record.as_lww())
-            && !field_is_visible(field, head, cleared_at, wall)
-        {
-            return;
-        }
         let answered = self.answered.unwrap_or_default();
-        let head_of_field = if key.is_field() { head } else { None };
-        let cleared_at = fields_cleared_at(head_of_field, cleared_at);
-        let found = found(Some(record), cleared_at, wall, answered);
+        let found = match record.as_lww().filter(|_| key.is_field()) {
+            Some(field) => {
+                let Some(shown) = shown_field(field, head, cleared_at, wall) else {
+                    return;
+                };
+                found(Some(&Record::Lww(shown.into_owned())), cleared_at, wall, answered)
+            }
+            None => found(Some(record), cleared_at, wall, answered),
+        };
         if found.siblings.is_empty() {
             return;
         }

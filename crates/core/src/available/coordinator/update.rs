@@ -23,12 +23,13 @@ use crate::available::coordinator::validate::{self, CheckedTarget};
 use crate::available::coordinator::view::Gathering;
 use crate::available::coordinator::write_round::{WriteRound, WriteState, cannot_stamp, ring_changed};
 use crate::available::eligibility::{hand_over, has_successor};
+use crate::available::observed_removes;
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::{Hlc, Time, Wall};
 use crate::cluster;
 use crate::model::causality::{LwwRecord, Timestamp};
 use crate::model::command::{Command, UpdateKey};
-use crate::model::keyspace::{self, Chain, NextTimestamp, Update, Want};
+use crate::model::keyspace::{self, Chain, NextTimestamp, Resets, Update, Want};
 use crate::model::outcome::{Answered, Failure, Outcome};
 use crate::model::quorum::{QuorumSize, Tally};
 use crate::model::storage::Space;
@@ -215,6 +216,12 @@ impl Updating {
         !matches!(self.stage, Stage::Locking | Stage::Held)
     }
 
+    /// True from the read of an update that does more than increment, until its writes are at the local replica.
+    #[must_use]
+    pub(crate) fn is_about_to_reset(&self) -> bool {
+        self.is_running() && self.round.records().is_empty() && !self.command.update.is_increment()
+    }
+
     /// Runs the update, which has the key's lock, unless the key's primary replica is changing.
     fn take_turn(&mut self, site: &mut Site) -> OperationProgress {
         let now = site.now.time;
@@ -325,7 +332,14 @@ impl Updating {
             gathering.gathered = before;
         }
         let mut programs = site.programs_of(&self.command);
+        // A head with this state proves that the feature is on, even if this node has not heard of that yet.
+        let has_observed = (gathering.gathered.head.as_ref()).is_some_and(|head| head.observed.is_some());
+        let resets = match has_observed || observed_removes::are_in_force(&self.plan.bucket, site) {
+            true => Resets::Observed,
+            false => Resets::ByTime,
+        };
         let mut timestamps = Timestamps {
+            resets,
             expiry_of_new_key: self.plan.bucket.expiry_of_new_key(site.agreed_wall()),
             site,
             floor,
@@ -349,6 +363,7 @@ impl Updating {
         }
         let writes = chain.writes;
         self.stamped = timestamps.stamped;
+        self.round.is_repeatable &= !(writes.values().any(LwwRecord::takes_writes) && self.command.update.resets());
         standing.retain(|(key, _)| !writes.contains_key(key.sort_key()));
         if writes.is_empty() && standing.is_empty() {
             gathering.repair(site);
@@ -363,10 +378,11 @@ impl Updating {
             let first = found.get(found.partition_point(|record| record.0 < key));
             let base = first.filter(|record| record.0 == key);
             let base = base.map(|record| Arc::clone(&record.1));
-            (key, Change::registers(base, registers))
+            (key, Change::registers(base, registers, resets))
         });
         let standing = standing.into_iter();
-        let standing = standing.map(|(key, record)| (key, Change::registers(Some(record), LwwRecord::default())));
+        let standing =
+            standing.map(|(key, record)| (key, Change::registers(Some(record), LwwRecord::default(), resets)));
         let changes = written.chain(standing).collect();
         drop(found);
         self.gathered = Some(gathering);
@@ -444,11 +460,16 @@ struct Timestamps<'a> {
     /// The first and last timestamps used.
     stamped: Option<(Timestamp, Timestamp)>,
     expiry_of_new_key: Option<Wall>,
+    resets: Resets,
 }
 
 impl NextTimestamp for Timestamps<'_> {
     fn expiry_of_new_key(&self) -> Option<Wall> {
         self.expiry_of_new_key
+    }
+
+    fn resets(&self) -> Resets {
+        self.resets
     }
 
     fn stamp(&mut self) -> Timestamp {

@@ -70,6 +70,7 @@ impl Earlier {
             before.timestamp = found.timestamp;
             before.payload = found.payload.clone();
             before.shares.merge(&found.shares);
+            before.observed.clone_from(&found.observed);
         }
         if owns.1 {
             before.expiry = found.expiry;

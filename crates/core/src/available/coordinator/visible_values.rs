@@ -70,7 +70,7 @@ pub(crate) fn found(record: Option<&Record>, cleared_at: Hlc, wall: Wall, answer
         }
         Some(Record::Lww(record)) => {
             found.context = Some(ClientContext::Clock(record.highest().max(cleared_at)));
-            let record = record.totalled(cleared_at);
+            let record = record.shown_at(cleared_at, wall);
             match shown(&record, cleared_at, wall) {
                 Shown::Value(value) => found.siblings.push(Sibling {
                     dot: record.timestamp.dot,

@@ -10,6 +10,7 @@ use smallvec::SmallVec;
 
 use crate::available::apply;
 use crate::available::full_disk;
+use crate::available::observed_removes::add_heads;
 use crate::available::replica::Asker;
 use crate::available::replica::backpressure::StampWait;
 use crate::available::replica::clears::{Cleared, above_clear};
@@ -227,6 +228,7 @@ impl LocalReplica {
         if !self.may_begin(id, purpose, site) {
             return self.push_back(id, job, site);
         }
+        add_heads(&mut job.changes, site);
         for (key, _) in &job.changes {
             job.held.push(key.clone());
             job.loading += u32::from(!self.hold_for(id, key, site, cache));
@@ -339,6 +341,8 @@ impl LocalReplica {
             self.refuse_to_stamp(job, site);
             return;
         }
+        // The last head among the changes that names writers.
+        let mut head: Option<(RecordKey, Arc<Record>)> = None;
         for (key, change) in std::mem::take(&mut job.changes) {
             let Some(held) = self.held.find_mut(&key) else { continue };
             let is_damaged = matches!(held.current, Current::Damaged);
@@ -347,6 +351,7 @@ impl LocalReplica {
                 && site.replica_states.clearing().contains(&site.routing.place_of(&key));
             let current = match &held.current {
                 Current::Known(record) => record.clone(),
+                Current::Damaged if matches!(change, Change::Note(_)) => continue,
                 Current::Damaged if is_obsolete || job.purpose == Purpose::Repair => None,
                 Current::Damaged if job.purpose == Purpose::Rebuild => {
                     // The record may have held what an earlier source sent, or what was written since that was read.
@@ -375,8 +380,16 @@ impl LocalReplica {
                 site.record_cleaned_up(&key);
                 Changed::Removed
             } else {
-                apply::apply(&key, change, current.as_ref(), site)
+                let own_head = head.as_ref().filter(|(name, _)| name.as_bytes() == key.group());
+                let own_head = own_head.and_then(|(_, record)| record.as_lww());
+                apply::apply(&key, change, current.as_ref(), own_head, site)
             };
+            if let Some(record) = changed
+                .record()
+                .filter(|it| it.as_lww().is_some_and(|it| !it.writers().is_empty()))
+            {
+                head = Some((key.clone(), Arc::clone(record)));
+            }
             match &changed {
                 Changed::New { record, .. } => {
                     self.cleared.track_record(&key, record);

@@ -17,6 +17,7 @@ use crate::base::mutants::{Mutant, active};
 use crate::model::bucket::{Conflict, Durability};
 use crate::model::causality::{ActorEpochs, LwwRecord, Record, Timestamp};
 use crate::model::key::RecordKey;
+use crate::model::keyspace::Resets;
 use crate::model::storage::{Space, Write};
 use crate::protocol::message::{Message, WriteReply, WriteResult};
 use crate::site::Site;
@@ -259,12 +260,20 @@ fn has_siblings(key: &RecordKey, site: &Site) -> bool {
 /// The timestamp of the value that a change brings.
 pub(super) fn sent_timestamp(change: &Change) -> Option<Timestamp> {
     match change {
-        Change::Merge(record) | Change::TakePut(record) => record.as_lww().map(LwwRecord::last_write),
-        // An expiry alone has no value that could lose.
-        Change::Registers(registers) => {
-            Some(registers.registers.timestamp).filter(|timestamp| *timestamp != Timestamp::ZERO)
+        // The head of a hash comes with each write of a field, and its own timestamp decides nothing for those.
+        Change::Merge(record) | Change::TakePut(record) => {
+            let record = record
+                .as_lww()
+                .filter(|record| record.writers().is_empty() || record.has_content());
+            record.map(LwwRecord::last_write)
         }
-        Change::Put(_) | Change::Gc(_) | Change::Collect(_) | Change::Fold(..) => None,
+        // An expiry alone has no value that could lose, and observed removes leave other writers' shares alone.
+        Change::Registers(update) => {
+            let timestamp = update.registers.timestamp;
+            let goes_by_time = update.resets == Resets::ByTime || update.registers.floor() >= timestamp.hlc;
+            (timestamp != Timestamp::ZERO && goes_by_time).then_some(timestamp)
+        }
+        Change::Note(_) | Change::Put(_) | Change::Gc(_) | Change::Collect(_) | Change::Fold(..) => None,
     }
 }
 

@@ -12,8 +12,8 @@ use crate::available::tombstone_gc::local_data::Copies;
 use crate::base::id::{Epoch, NodeId, OpId, Place};
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::{Hlc, Time, Wall};
-use crate::model::causality::Record;
 use crate::model::causality::codec::record_hash;
+use crate::model::causality::{LwwRecord, Record};
 use crate::model::key::{FIELD_PREFIX, RecordKey};
 use crate::model::storage::{Range, ScanPage};
 use crate::site::Site;
@@ -120,7 +120,8 @@ impl Check {
     /// head has been here: before that, a `PERSIST` could still read the hash as alive.
     fn expired_head_clock(&self, key: &RecordKey, wall: Wall) -> Hlc {
         let head = (self.head.as_ref()).filter(|head| key.is_field() && head.0.as_bytes() == key.group());
-        let expired = head.filter(|head| head.1.as_lww().is_some_and(|head| head.is_expired(wall)));
+        let has_expired = |head: &LwwRecord| head.is_expired(wall) || head.taking_expired(wall).observed.is_some();
+        let expired = head.filter(|head| head.1.as_lww().is_some_and(has_expired));
         expired.map_or(Hlc::ZERO, |head| head.1.highest_hlc())
     }
 
@@ -181,7 +182,7 @@ mod tests {
     use super::*;
     use crate::available::tombstone_gc::tests::NoCopies;
     use crate::base::id::{BucketId, PartitionId};
-    use crate::model::causality::{Expiry, LwwRecord, Payload, Timestamp, Value};
+    use crate::model::causality::{Expiry, Payload, Timestamp, Value};
     use crate::site::tests::alone;
 
     /// Heads, fields, and the sort keys before and after the fields.

@@ -3,7 +3,7 @@
 //! *clear* hides everything up to a clock reading: DEL leaves one in the head, and FLUSHDB one for the partition.
 
 use crate::base::time::{Hlc, Wall};
-use crate::model::causality::{LwwRecord, Record};
+use crate::model::causality::{FieldFilter, LwwRecord, Record};
 use crate::model::key::RecordKey;
 use crate::site::deaths::EXPIRED_HEAD_MS;
 
@@ -21,13 +21,16 @@ pub(crate) fn is_dead(key: &RecordKey, record: &Record, head: Option<&LwwRecord>
         }
         Record::Lww(record) => {
             let head = if key.is_field() { head } else { None };
+            if key.is_field() && record.observed_writes().next().is_some() {
+                let filter = FieldFilter::of(head, cleared, Wall(wall.0.saturating_sub(EXPIRED_HEAD_MS)));
+                return filter.shown(record).is_none();
+            }
             let cleared = head.map_or(cleared, |head| cleared.max(head.cleared_at));
             let is_hidden = match head.and_then(LwwRecord::expires_at) {
                 Some(at) => at.0.saturating_add(EXPIRED_HEAD_MS) <= wall.0,
                 None => false,
             };
-            let is_empty = !record.has_content();
-            (is_hidden || is_empty || !record.is_visible(wall, cleared)) && !record.marks.may_be_asked_for(wall)
+            (is_hidden || !record.shows_string(cleared, wall)) && !record.marks.may_be_asked_for(wall)
         }
     }
 }

@@ -10,8 +10,8 @@ use crate::base::id::{ActorEpoch, ActorId, BucketId, ClientRequestId, NodeId};
 use crate::base::time::{Hlc, Wall};
 use crate::model::causality::request_records::ReplacedRequest;
 use crate::model::causality::{
-    ClientContext, Context, Dot, Expiry, Growth, LwwRecord, Payload, Record, RequestRecord, RequestRecords, Share,
-    Shares, SiblingsRecord, Timestamp, Value, Version,
+    ClientContext, Context, Dot, Due, Expiry, Fold, Growth, Lifetime, LwwRecord, Observed, Payload, Record,
+    RequestRecord, RequestRecords, Share, Shares, SiblingsRecord, Step, Timestamp, Value, Version, Writes,
 };
 use crate::model::key::RecordKey;
 
@@ -148,7 +148,56 @@ pub(crate) fn lww_record() -> impl Strategy<Value = LwwRecord> {
         record
     });
     // Unboxed, three of these overflow the stack of an unoptimised test.
-    prop_oneof![registers().boxed(), merging.boxed()]
+    let merging = merging.boxed();
+    let observing = (merging.clone(), observed().boxed()).prop_map(|(mut record, observed)| {
+        record.change_observed(|own| *own = observed);
+        record
+    });
+    prop_oneof![registers().boxed(), merging, observing.boxed()]
+}
+
+fn lifetime() -> impl Strategy<Value = Lifetime> {
+    (hlc(), expiry_moment()).prop_map(|(set_at, at)| Lifetime {
+        set_at,
+        ends_at: at.unwrap_or(Lifetime::NEVER),
+    })
+}
+
+fn writes() -> impl Strategy<Value = Writes> {
+    let sum = prop_oneof![-3_i128..4, any::<i128>()];
+    let step = (hlc(), 0_u64..3, sum).prop_map(|(clock, count, sum)| match clock {
+        Hlc::ZERO => Step::default(),
+        _ => Step { clock, count, sum },
+    });
+    let step = step.boxed();
+    let due = (lifetime(), step.clone()).prop_map(|(lifetime, up_to)| Due { lifetime, up_to });
+    ([step.clone(), step.clone(), step], prop::collection::vec(due, 0..3)).prop_map(|(steps, dues)| {
+        let [written, taken, expired] = steps;
+        let dues = dues.into();
+        Writes {
+            written,
+            taken,
+            expired,
+            dues,
+        }
+    })
+}
+
+/// The state of observed removes, which may have what a merge would drop.
+fn observed() -> impl Strategy<Value = Observed> {
+    let began = || share().prop_map(|share| share.began).boxed();
+    let fold = prop::option::weighted(0.2, (began(), -3_i128..4).prop_map(|(into, sum)| Fold { into, sum }));
+    let shares = prop::collection::btree_map(began(), writes().boxed(), 0..4);
+    let writers = prop::collection::btree_map((0_u32..3).prop_map(NodeId), writes().boxed(), 0..3);
+    let floor = prop_oneof![3 => (0_u64..4).prop_map(Hlc), 1 => hlc()];
+    let parts = (floor, fold, shares, writers, prop::option::weighted(0.1, lifetime()));
+    parts.prop_map(|(floor, fold, shares, writers, lifetime)| Observed {
+        floor,
+        shares: Vec::from_iter(shares),
+        fold,
+        writers: Vec::from_iter(writers),
+        lifetime,
+    })
 }
 
 /// A last-writer-wins record of a bucket that does not merge.
@@ -167,6 +216,7 @@ fn registers() -> impl Strategy<Value = LwwRecord> {
             expiry,
             marks,
             shares: Shares::default(),
+            observed: None,
         }
     })
 }

@@ -1,4 +1,5 @@
-//! A last-writer-wins record as a counter: its value, or zero, plus the sum of its [shares](super::shares).
+//! A last-writer-wins record as a counter: its value, or zero, plus the sum of its [shares](super::shares). These are
+//! the shares that follow timestamps, which nodes write until [observed removes](super::observed) are in force.
 //!
 //! A write of the value erases the shares that began before it, so `SET` and `DEL` reset a counter. A `FLUSHDB`, the
 //! deletion of a field's hash and an expiry only hide shares. Each acts like a deletion at its own clock, and the next
@@ -6,7 +7,7 @@
 
 use std::borrow::Cow;
 
-use crate::base::time::Hlc;
+use crate::base::time::{Hlc, Wall};
 use crate::model::causality::{Expiry, LwwRecord, Payload, Shares, Timestamp, Value};
 
 /// Reads an integer as Redis does: no sign but a minus, no leading zeros, no spaces.
@@ -41,6 +42,9 @@ impl LwwRecord {
     #[must_use]
     #[inline]
     pub fn totalled(&self, cleared_at: Hlc) -> Cow<'_, Self> {
+        if self.observed.is_some() {
+            return self.shown_at(cleared_at, Wall(0));
+        }
         if self.shares.is_empty() {
             return Cow::Borrowed(self);
         }
@@ -52,7 +56,12 @@ impl LwwRecord {
     pub fn without_hidden(&self, cleared_at: Hlc) -> Self {
         let mut record = self.clone();
         if !self.shares.is_empty() {
-            record.merge(&Self::erasure(self.hidden_up_to(cleared_at)));
+            let erasure = Self::erasure(self.hidden_up_to(cleared_at));
+            record.merge(&if self.observed.is_some() {
+                erasure.without_floor()
+            } else {
+                erasure
+            });
         }
         record
     }

@@ -1,6 +1,7 @@
 //! Last-writer-wins records (`conflict = "lww"`): three registers (value, `cleared_at` and expiry), each merged by its
 //! own clock, and no version vector. A value is never merged in parts; of concurrent writes, the one with the greatest
-//! timestamp wins. In a merging bucket a record may also have the shares of a [counter](super::counter).
+//! timestamp wins. In a merging bucket a record may also have the shares of a [counter](super::counter), and the
+//! state of [observed removes](super::observed).
 //!
 //! A *head* is the record under a key's empty sort key; the fields of a Redis hash are records of their own. A
 //! partition has a head too, for FLUSHDB. A *request record* remembers a client's request id, so that a retry is not
@@ -9,7 +10,7 @@
 use crate::base::id::{ActorEpoch, ActorId, NodeId};
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::{Hlc, Wall};
-use crate::model::causality::{Dot, Payload, RequestRecord, RequestRecords, Shares};
+use crate::model::causality::{Dot, Observed, Payload, RequestRecord, RequestRecords, Shares};
 
 /// What orders writes: (hybrid logical clock, actor, counter).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
@@ -77,6 +78,8 @@ pub struct LwwRecord {
     pub marks: RequestRecords,
     /// The increments since `timestamp`.
     pub shares: Shares,
+    /// The shares and the writers of fields that only a reset which has seen them takes.
+    pub observed: Option<Box<Observed>>,
 }
 
 impl Default for LwwRecord {
@@ -88,6 +91,7 @@ impl Default for LwwRecord {
             expiry: Expiry::default(),
             marks: RequestRecords::new(),
             shares: Shares::default(),
+            observed: None,
         }
     }
 }
@@ -100,6 +104,9 @@ impl LwwRecord {
         if (other.timestamp, &other.payload) > (self.timestamp, &self.payload) && !is_tie {
             self.timestamp = other.timestamp;
             self.payload = other.payload.clone();
+        }
+        if self.observed.is_some() || other.observed.is_some() {
+            self.merge_observed(other);
         }
         self.cleared_at = self.cleared_at.max(other.cleared_at);
         self.expiry = self.expiry.max(other.expiry);
@@ -115,7 +122,8 @@ impl LwwRecord {
     #[must_use]
     pub(crate) fn replaces(&self, old: &Self) -> bool {
         let has_only_registers = |record: &Self| {
-            record.shares.is_empty() && record.marks.as_slice().is_empty() && record.marks.replaced().is_empty()
+            let has_no_requests = record.marks.as_slice().is_empty() && record.marks.replaced().is_empty();
+            has_no_requests && record.shares.is_empty() && record.observed.is_none()
         };
         let is_renewal = || self.expiry > old.expiry && self.timestamp == old.timestamp && self.payload == old.payload;
         has_only_registers(self)
@@ -128,8 +136,13 @@ impl LwwRecord {
     /// All that a new value keeps of the record, or must be stamped above. The old value and the shares are left out.
     #[must_use]
     pub(crate) fn without_payload(&self) -> Self {
+        let mut timestamp = self.last_write();
+        if self.observed.is_some() {
+            timestamp.hlc = self.highest();
+        }
         Self {
-            timestamp: self.last_write(),
+            timestamp,
+            observed: None,
             payload: Payload::Tombstone,
             marks: self.marks.clone(),
             shares: Shares::default(),
@@ -141,20 +154,37 @@ impl LwwRecord {
     #[must_use]
     #[inline]
     pub fn last_write(&self) -> Timestamp {
-        self.shares.newest().unwrap_or(self.timestamp)
+        let last = self.shares.newest().unwrap_or(self.timestamp);
+        self.observed_shares()
+            .last()
+            .map_or(last, |(began, _)| last.max(*began))
     }
 
     /// True if the record is a string, a counter, a field or a member, and not just a tombstone or a head.
     #[must_use]
     pub fn has_content(&self) -> bool {
-        matches!(self.payload, Payload::Value(_) | Payload::Member) || !self.shares.is_empty()
+        matches!(self.payload, Payload::Value(_) | Payload::Member) || self.is_counter()
+    }
+
+    /// True if the record has increments that no reset has taken.
+    #[must_use]
+    #[inline]
+    pub fn is_counter(&self) -> bool {
+        !self.shares.is_empty() || self.observed_shares().iter().any(|(_, writes)| !writes.is_all_taken())
+    }
+
+    /// The number of shares, writers and dues that follow observed removes.
+    #[must_use]
+    #[inline]
+    pub(crate) fn observed_items(&self) -> usize {
+        self.observed.as_deref().map_or(0, Observed::items)
     }
 
     /// True if only a merging bucket can hold the record.
     #[must_use]
     #[inline]
     pub fn needs_merging(&self) -> bool {
-        matches!(self.payload, Payload::SetHead | Payload::Member) || !self.shares.is_empty()
+        matches!(self.payload, Payload::SetHead | Payload::Member) || self.is_counter()
     }
 
     /// The highest clock in the record: what a token carries and the next write must exceed.
@@ -164,6 +194,7 @@ impl LwwRecord {
             .hlc
             .max(self.cleared_at)
             .max(self.expiry.timestamp.hlc)
+            .max(self.observed.as_deref().map_or(Hlc::ZERO, Observed::highest))
     }
 
     /// When the record expires, if its expiry register counts.
@@ -186,8 +217,8 @@ impl LwwRecord {
     /// True if there is something to show, given that everything up to `cleared_at` of the whole partition is gone.
     #[must_use]
     pub(crate) fn is_visible(&self, wall: Wall, partition_cleared_at: Hlc) -> bool {
-        if !self.shares.is_empty() {
-            return (self.totalled(partition_cleared_at)).is_visible(wall, partition_cleared_at);
+        if !self.shares.is_empty() || self.observed.is_some() {
+            return (self.shown_at(partition_cleared_at, wall)).is_visible(wall, partition_cleared_at);
         }
         !matches!(self.payload, Payload::Tombstone)
             && self.timestamp.hlc > partition_cleared_at
@@ -198,6 +229,9 @@ impl LwwRecord {
     /// written above such a record, or be visible after such a clear. Request ids stamped at such clocks are forgotten.
     #[must_use]
     pub fn healed(mut self) -> Self {
+        if self.observed.is_some() && self.highest() >= Hlc::IMPOSSIBLE {
+            return self.by_timestamps().healed();
+        }
         if self.shares.newest().is_some_and(|began| began.hlc >= Hlc::IMPOSSIBLE) {
             return self.totalled(Hlc::ZERO).into_owned().healed();
         }

@@ -10,8 +10,12 @@ pub mod codec;
 pub(crate) mod context;
 mod counter;
 pub(crate) mod dot;
+mod exported;
+pub(crate) mod folding;
 pub(crate) mod growth;
+mod lifetimes;
 pub(crate) mod lww;
+mod observed;
 pub(crate) mod pruning;
 pub(crate) mod record;
 pub(crate) mod request_records;
@@ -21,6 +25,8 @@ pub(crate) mod siblings;
 mod tests;
 pub mod token;
 pub(crate) mod value;
+mod visibility;
+mod writes;
 
 pub use context::Context;
 pub use counter::parse_integer;
@@ -28,6 +34,7 @@ pub use dot::Dot;
 pub(crate) use growth::Growth;
 pub(crate) use lww::Expiry;
 pub use lww::{LwwRecord, Timestamp};
+pub use observed::{Fold, Observed};
 pub(crate) use pruning::ActorEpochs;
 pub use pruning::ContextLimits;
 pub use record::Record;
@@ -37,6 +44,8 @@ pub use siblings::SiblingsRecord;
 pub use siblings::Version;
 pub use token::ClientContext;
 pub use value::{Payload, Value};
+pub(crate) use visibility::FieldFilter;
+pub use writes::{Due, Lifetime, Step, Writes};
 
 #[doc(hidden)]
 #[deprecated = "use `RequestRecord` and `RequestRecords`"]

@@ -6,7 +6,9 @@ use bytes::Bytes;
 
 use crate::base::time::{Hlc, Wall};
 use crate::model::causality::request_records::ReplacedRequest;
-use crate::model::causality::{Expiry, LwwRecord, Payload, RequestRecord, RequestRecords, SiblingsRecord, Value};
+use crate::model::causality::{
+    Expiry, LwwRecord, Payload, RequestRecord, RequestRecords, SiblingsRecord, Value, Writes,
+};
 
 /// A whole record. Replication always sends all of it: a version alone would not say what it had replaced.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -96,8 +98,8 @@ impl Record {
             Self::Siblings(record) if is_later => record.marks = RequestRecords::new(),
             Self::Siblings(_) => {}
             Self::Lww(record) => {
-                if is_later {
-                    *record = record.totalled(Hlc::ZERO).into_owned();
+                if is_later || (record.observed.is_some() && record.cleared_at >= ceiling) {
+                    *record = record.by_timestamps();
                 }
                 // The clocks of a hash's fields are lowered to the ceiling, and the head's `cleared_at` must not hide
                 // them there.
@@ -130,7 +132,8 @@ impl Record {
                 versions + 32 * record.seen.entries() + record.marks.weight() + moments + 96
             }
             Self::Lww(record) => {
-                record.payload.bytes() + record.marks.weight() + size_of_val(record.shares.as_slice()) + 128
+                let shares = size_of_val(record.shares.as_slice()) + record.observed_items() * size_of::<Writes>();
+                record.payload.bytes() + record.marks.weight() + shares + 128
             }
         }
     }
@@ -187,7 +190,7 @@ impl Record {
                 .siblings
                 .iter()
                 .all(|sibling| matches!(sibling.1.payload, Payload::Tombstone)),
-            Self::Lww(record) => matches!(record.payload, Payload::Tombstone) && record.shares.is_empty(),
+            Self::Lww(record) => matches!(record.payload, Payload::Tombstone) && !record.is_counter(),
         }
     }
 }

@@ -6,10 +6,11 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
+use crate::base::id::NodeId;
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::{Hlc, Wall};
 use crate::model::bucket::Conflict;
-use crate::model::causality::{LwwRecord, Record, Shares};
+use crate::model::causality::{LwwRecord, Record, Shares, Step, Writes};
 use crate::model::key::RecordKey;
 use crate::model::keyspace::gathered::{deletes, read_for_step};
 use crate::model::keyspace::{Applied, Gathered, NextTimestamp, Steps, Update, UpdateReply, Want, apply, want_of};
@@ -119,9 +120,15 @@ impl Chain<'_> {
         let highest = self.gathered.highest();
         let cleared_at = |gathered: &Gathered| gathered.head.as_ref().map_or(Hlc::ZERO, |head| head.cleared_at);
         let before = cleared_at(self.gathered);
+        let written = |(node, writes): &(NodeId, Writes)| (*node, writes.written);
+        let writers = Vec::from_iter(self.gathered.head.iter().flat_map(|head| head.writers()).map(written));
         let reply = self.apply(step, is_last, timestamps);
+        let is_taken = |&(node, written): &(NodeId, Step)| {
+            let writes = self.gathered.head.as_ref().and_then(|head| head.writer(node));
+            writes.is_none_or(|writes| writes.taken >= written)
+        };
         // A step that has cleared the key has hidden the fields that were not read, too.
-        if cleared_at(self.gathered) > before && cleared_at(self.gathered) >= highest {
+        if cleared_at(self.gathered) > before && cleared_at(self.gathered) >= highest && writers.iter().all(is_taken) {
             self.gathered.whole = true;
             self.gathered.next = None;
         }

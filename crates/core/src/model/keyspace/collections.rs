@@ -52,7 +52,7 @@ impl Key<'_> {
         shown.sort_unstable();
         shown.dedup();
         for field in &shown {
-            self.write_field(field, Payload::Tombstone);
+            self.remove_field(field, true);
         }
         Ok(UpdateReply::Integer(shown.len() as i64))
     }
@@ -67,12 +67,15 @@ impl Key<'_> {
 
     /// Writes a head for new fields, unless the key has one. Returns the clock up to which fields are then hidden.
     pub(super) fn open_collection(&mut self, kind: KeyKind) -> Hlc {
-        let mut cleared_at = self.head.fields_cleared_at;
+        let mut cleared_at = self.head.filter.cleared_at;
         if self.head.kind == Kind::Collection(kind) && !self.is_surely_gone() {
             return cleared_at;
         }
-        let expires_at = self.timestamps.expiry_of_new_key();
-        let mut head = registers_of(self.timestamps.stamp(), head_of(kind), expires_at);
+        let expires_at = match self.kind {
+            Some(_) if self.is_observing() => self.head.expires_at.filter(|_| !active(Mutant::SurvivorsLoseExpiry)),
+            _ => self.timestamps.expiry_of_new_key(),
+        };
+        let mut head = registers_of(self.stamp_above_read(), head_of(kind), expires_at);
         if self.head.kind == Kind::Expired {
             // The new head cancels the expiry that hides the old fields, so `cleared_at` must hide them instead. The
             // present would also hide what another data centre has added to the key's next life.
@@ -113,7 +116,10 @@ impl Key<'_> {
 
     fn write_field(&mut self, field: &Bytes, payload: Payload) {
         let sort_key = field_sort_key(field).expect("field names were checked");
-        let registers = registers_of(self.timestamps.stamp(), payload, None);
+        let mut registers = registers_of(self.timestamps.stamp(), payload, None);
+        if self.is_observing() {
+            registers.cleared_at = registers.timestamp.hlc;
+        }
         self.writes.push((sort_key, registers));
     }
 

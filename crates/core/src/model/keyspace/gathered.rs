@@ -79,12 +79,12 @@ impl Gathered {
         }
     }
 
-    /// Forgets the fields read so far, none of which is visible, before more are read. Returns the head's `cleared_at`:
-    /// only fields with a higher clock need to be read.
+    /// Forgets the fields read so far, none of which is visible, before more are read. Only fields with a clock above
+    /// the result need to be read.
     pub fn pass_over(&mut self) -> Hlc {
         self.passed = self.highest();
         self.fields.clear();
-        self.head.as_ref().map_or(Hlc::ZERO, |head| head.cleared_at)
+        self.head.as_deref().map_or(Hlc::ZERO, LwwRecord::fields_dead_up_to)
     }
 
     #[must_use]
@@ -190,7 +190,7 @@ pub(crate) fn records_wanted(head: &RecordKey, want: &Want) -> ReadWant {
             range,
             records_max,
             bytes_max: bytes_max as u32,
-            above: position.head.as_ref().map_or(Hlc::ZERO, |head| head.cleared_at),
+            above: position.head.as_deref().map_or(Hlc::ZERO, LwwRecord::fields_dead_up_to),
             summary: None,
         }
     };
@@ -294,7 +294,7 @@ pub(crate) fn second_read(update: &Update, gathered: &Gathered, wall: Wall, conf
         Update::Chain(steps) => return read_for_step(steps.0.first()?, gathered, wall, conflict),
     };
     // A counter needs no total for this.
-    gathered.head.as_ref().filter(|head| head.shares.is_empty())?;
+    (gathered.head.as_ref()).filter(|head| !head.is_counter() || !head.writers().is_empty())?;
     let head = Head::of(gathered, wall);
     let want = match head.kind {
         Kind::Collection(own) if own != kind || (adds && head.expires_at.is_some()) => Want::Head,
@@ -316,7 +316,8 @@ pub(crate) fn needs_all_clocks(update: &Update, read: &Want, gathered: &Gathered
     if gathered.is_expired(wall) {
         // The read also has the fields of the updates that share it.
         let names_fields = matches!(read, Want::Fields(fields) if !fields.is_empty());
-        return names_fields && !update.frees_space() && !active(Mutant::ExpiredFieldsUnscanned);
+        let is_outlived = Head::of(gathered, wall).kind != Kind::Expired;
+        return (is_outlived || (names_fields && !update.frees_space())) && !active(Mutant::ExpiredFieldsUnscanned);
     }
     !gathered.whole
         && !gathered.fields.is_empty()

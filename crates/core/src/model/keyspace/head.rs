@@ -1,16 +1,16 @@
 //! A Redis key's type, from its *head* (the record with its value and expiry) and the partition's *clear* (FLUSHDB):
 //!
 //! ```text
-//! expired    the expiry register counts and its time has come: the key is absent, whatever else there is
+//! expired    the expiry register counts, its time has come, and no write has outlived it: the key is absent
 //! string     the head holds a value or a count above the partition's clear: fields don't show
-//! otherwise  a hash or a set, if a field's clock is above `cleared_at` and the partition's clear. The head says which.
+//! otherwise  a hash or a set, if the head and the partition's clear leave a field. The head says which.
 //!            If it is a tombstone (a concurrent HSET outlived the DEL) or missing, the first field does.
 //! ```
 
 use bytes::Bytes;
 
 use crate::base::time::{Hlc, Wall};
-use crate::model::causality::{LwwRecord, Payload};
+use crate::model::causality::{FieldFilter, Lifetime, LwwRecord, Payload};
 use crate::model::keyspace::listed::kind_of_field;
 use crate::model::keyspace::{Gathered, KeyKind};
 
@@ -31,43 +31,47 @@ pub(super) enum Kind {
 /// or DEL, and hides older fields.
 pub(super) struct Head {
     pub(super) kind: Kind,
-    /// The time of the expiry register, if it counts. It may have passed.
+    /// When the key's last write goes. That may have passed.
     pub(super) expires_at: Option<Wall>,
-    /// Fields at or below this clock are gone.
-    pub(super) fields_cleared_at: Hlc,
-    wall: Wall,
+    pub(super) filter: FieldFilter,
 }
 
 impl Head {
     pub(super) fn of(gathered: &Gathered, wall: Wall) -> Self {
-        let cleared = gathered.partition_cleared_at;
-        let Some(record) = &gathered.head else {
+        Self::of_record(gathered.head.as_deref(), gathered.partition_cleared_at, wall)
+    }
+
+    pub(super) fn of_record(head: Option<&LwwRecord>, cleared: Hlc, wall: Wall) -> Self {
+        let filter = FieldFilter::of(head, cleared, wall);
+        let Some(head) = head else {
             return Self {
                 kind: Kind::NoHead,
                 expires_at: None,
-                fields_cleared_at: cleared,
-                wall,
+                filter,
             };
         };
-        let record = record.totalled(cleared);
+        let record = head.shown_at(cleared, wall);
         // An expiry that was set before the partition was cleared went with the key.
-        let expires_at = if record.expiry.timestamp.hlc > cleared {
-            record.expires_at()
-        } else {
-            None
-        };
+        let mut expires_at = record.expires_at().filter(|_| record.expiry.timestamp.hlc > cleared);
+        let is_expired = expires_at.is_some_and(|at| at <= wall);
+        let fields_end_at = head.fields_end_at(cleared, wall);
         let kind = match &record.payload {
-            _ if expires_at.is_some_and(|at| at <= wall) => Kind::Expired,
-            Payload::Value(value) if record.timestamp.hlc > cleared => Kind::String(value.data.clone()),
-            Payload::HashHead if record.timestamp.hlc > cleared => Kind::Collection(KeyKind::Hash),
-            Payload::SetHead if record.timestamp.hlc > cleared => Kind::Collection(KeyKind::Set),
+            _ if is_expired && fields_end_at.is_none() => Kind::Expired,
+            _ if record.timestamp.hlc <= cleared => Kind::NoHead,
+            Payload::Value(value) if !is_expired => Kind::String(value.data.clone()),
+            Payload::HashHead => Kind::Collection(KeyKind::Hash),
+            Payload::SetHead => Kind::Collection(KeyKind::Set),
             _ => Kind::NoHead,
         };
+        // Without an expiry in its head, a hash may have fields that last and that no writer stands for.
+        let is_timed = kind == Kind::NoHead || (matches!(kind, Kind::Collection(_)) && expires_at.is_some());
+        if let Some(end) = fields_end_at.filter(|_| is_timed) {
+            expires_at = expires_at.max(Some(end)).filter(|at| *at != Lifetime::NEVER);
+        }
         Self {
             kind,
             expires_at,
-            fields_cleared_at: record.cleared_at.max(cleared),
-            wall,
+            filter,
         }
     }
 
@@ -77,7 +81,7 @@ impl Head {
             Kind::Expired | Kind::String(_) => return None,
             Kind::Collection(_) | Kind::NoHead => {}
         }
-        field_value(record?, self.fields_cleared_at, self.wall)
+        field_value(record?, &self.filter)
     }
 
     /// The key's type; `None` if it is no string and none of the gathered fields shows.
@@ -92,22 +96,30 @@ impl Head {
     }
 }
 
-/// The bytes of a field of a hash or a set, if it shows above `cleared_at`. A member has none.
-pub(crate) fn field_value(record: &LwwRecord, cleared_at: Hlc, wall: Wall) -> Option<Bytes> {
-    let record = record.totalled(cleared_at);
-    match &record.payload {
-        _ if !record.is_visible(wall, cleared_at) => None,
+/// The bytes of a field of a hash or a set, if it shows. A member has none.
+pub(crate) fn field_value(record: &LwwRecord, filter: &FieldFilter) -> Option<Bytes> {
+    match &filter.shown(record)?.payload {
         Payload::Value(value) => Some(value.data.clone()),
         Payload::Member => Some(Bytes::new()),
         Payload::HashHead | Payload::SetHead | Payload::Tombstone => None,
     }
 }
 
-/// The length of a key of this kind, given its head and how many of its fields show. `None` if the key has another
-/// type, or if only a field can tell.
+/// When the last write of a key goes.
+pub(crate) fn expiry_of(head: &LwwRecord, cleared_at: Hlc, wall: Wall) -> Option<Wall> {
+    if head.observed.is_none() {
+        return head.expires_at();
+    }
+    Head::of_record(Some(head), cleared_at, wall).expires_at
+}
+
+/// The length of a key of this kind, given its head and how many of its fields no reset has taken. `None` if the key
+/// has another type, or if only its fields can tell.
 pub(crate) fn length_of(gathered: &Gathered, kind: KeyKind, fields: u32, wall: Wall) -> Option<u32> {
-    match Head::of(gathered, wall).kind {
+    let head = Head::of(gathered, wall);
+    match head.kind {
         Kind::Expired => Some(0),
+        _ if !head.filter.hides_as(&Head::of(gathered, Wall(0)).filter) => None,
         Kind::Collection(own) if own == kind => Some(fields),
         Kind::Collection(_) | Kind::NoHead => (fields == 0).then_some(0),
         Kind::String(_) => None,

@@ -2,20 +2,29 @@
 //! the fields of a Redis hash are records of their own. `cleared_at` is the clock up to which FLUSHDB has removed the
 //! partition's records.
 
+use std::borrow::Cow;
+use std::sync::Arc;
+
 use crate::base::time::{Hlc, Wall};
-use crate::model::causality::{LwwRecord, Payload, Record};
+use crate::model::causality::{FieldFilter, LwwRecord, Payload, Record};
 use crate::model::key::RecordKey;
 use crate::model::keyspace::KeyKind;
 
-/// True if a field of a Redis hash is visible, given the key's head.
+/// What a reader sees of a field of a Redis hash, given the key's head.
 #[must_use]
-pub(crate) fn field_is_visible(field: &LwwRecord, head: Option<&LwwRecord>, cleared_at: Hlc, wall: Wall) -> bool {
-    let hides_all =
-        |head: &LwwRecord| head.is_expired(wall) || (head.has_content() && head.is_visible(wall, cleared_at));
-    !head.is_some_and(hides_all) && field.is_visible(wall, fields_cleared_at(head, cleared_at))
+pub(crate) fn shown_field<'a>(
+    field: &'a LwwRecord,
+    head: Option<&LwwRecord>,
+    cleared_at: Hlc,
+    wall: Wall,
+) -> Option<Cow<'a, LwwRecord>> {
+    if head.is_some_and(|head| head.shows_string(cleared_at, wall)) {
+        return None;
+    }
+    FieldFilter::of(head, cleared_at, wall).shown(field)
 }
 
-/// The clock up to which the fields under this head are gone.
+/// The clock up to which the fields under this head are gone, apart from those that follow observed removes.
 #[must_use]
 pub fn fields_cleared_at(head: Option<&LwwRecord>, cleared_at: Hlc) -> Hlc {
     head.map_or(cleared_at, |head| head.cleared_at.max(cleared_at))
@@ -50,13 +59,29 @@ pub(crate) fn listed_as(
                 Some(Payload::SetHead) => KeyKind::Set,
                 Some(_) | None => kind_of_field(field),
             };
-            return field_is_visible(field, head, cleared_at, wall).then_some(kind);
+            return shown_field(field, head, cleared_at, wall).map(|_| kind);
         }
-        Record::Lww(record) => record.has_content() && record.is_visible(wall, cleared_at),
+        Record::Lww(record) => record.shows_string(cleared_at, wall),
         Record::Siblings(record) => {
             let mut versions = record.siblings.iter().map(|(_, version)| version);
             versions.any(|version| matches!(version.payload, Payload::Value(_)) && version.is_visible(wall))
         }
     };
     has_value.then_some(KeyKind::String)
+}
+
+/// A record that shows, as an export or a backup has it.
+#[must_use]
+pub(crate) fn as_exported(
+    name: &RecordKey,
+    record: &Arc<Record>,
+    head: Option<&Record>,
+    cleared_at: Hlc,
+    wall: Wall,
+) -> Arc<Record> {
+    let exported = record.as_lww().and_then(|record| match name.is_field() {
+        true => record.exported_field(head.and_then(Record::as_lww), cleared_at, wall),
+        false => record.exported(cleared_at, wall),
+    });
+    exported.map_or_else(|| Arc::clone(record), |exported| Arc::new(Record::Lww(exported)))
 }

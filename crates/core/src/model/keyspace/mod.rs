@@ -19,6 +19,7 @@ mod head;
 pub(crate) mod listed;
 pub mod program;
 pub mod redis_key;
+pub(crate) mod resets;
 pub(crate) mod update;
 pub(crate) mod view;
 
@@ -29,9 +30,10 @@ pub use chain::Chain;
 pub(crate) use chain::{add_want, may_share};
 pub use gathered::Gathered;
 pub(crate) use gathered::{decides, needs_all_clocks, range_of_key, records_wanted, second_read, want_of};
-pub(crate) use head::{field_value, length_of};
+pub(crate) use head::{expiry_of, field_value, length_of};
 pub use listed::fields_cleared_at;
 pub use program::Program;
+pub(crate) use resets::Resets;
 pub(crate) use update::NextTimestamp;
 pub use update::{Applied, apply};
 pub use view::view;
@@ -274,6 +276,18 @@ impl Update {
     #[must_use]
     pub(crate) fn counts(&self) -> bool {
         self.is_increment() || matches!(self, Self::Program(program) if program.counts)
+    }
+
+    /// True if it may remove what it has read. If that is observed, it would remove more if it were computed again.
+    #[must_use]
+    pub(crate) fn resets(&self) -> bool {
+        let adds = |step: &Self| {
+            matches!(
+                step,
+                Self::HashSet(_) | Self::HashSetEach(_) | Self::SetAdd(_) | Self::SetAddEach(_)
+            )
+        };
+        !self.is_increment() && !self.steps().iter().all(adds)
     }
 
     /// True if two updates can be steps of one chain, and keep the guarantees that each has alone: they run at the same

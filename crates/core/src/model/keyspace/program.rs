@@ -14,12 +14,12 @@ use crate::base::limits::{FIELDS_BYTES_MAX, PROGRAM_WORK_US_MAX, STEP_RECORDS_MA
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Wall;
 use crate::model::bucket::{Catalog, Conflict};
-use crate::model::causality::LwwRecord;
+use crate::model::causality::{LwwRecord, Timestamp};
 use crate::model::command::Target;
 use crate::model::keyspace::gathered::read_for_step;
 use crate::model::keyspace::head::{Head, Kind};
 use crate::model::keyspace::{
-    Chain, Gathered, KeyView, NextTimestamp, Position, Steps, Update, UpdateReply, Want, decides, view, want_of,
+    Chain, Gathered, KeyView, NextTimestamp, Position, Resets, Steps, Update, UpdateReply, Want, decides, view, want_of,
 };
 use crate::model::outcome::Cause;
 
@@ -143,7 +143,9 @@ impl Programs {
             is_undecided: false,
         };
         let reply = self.runner.run(&program.code, &self.call, &mut key);
-        let has_many_writes = key.chain.writes.len() > before.1.len() + STEP_RECORDS_MAX as usize + 1;
+        // A drain writes each field that it has read.
+        let drained = if program.drains { before.0.fields.len() } else { 0 };
+        let has_many_writes = key.chain.writes.len() > before.1.len() + drained + STEP_RECORDS_MAX as usize + 1;
         let result = match reply {
             _ if key.is_stopped() && !program.reads_all => Ok(UpdateReply::Chain(Steps(Vec::new()))),
             _ if key.is_undecided || has_many_writes => Err(Cause::ResultTooLarge {
@@ -192,7 +194,11 @@ impl RunningKey<'_, '_> {
 impl ProgramKey for RunningKey<'_, '_> {
     fn update(&mut self, update: &Update) -> Result<UpdateReply, Cause> {
         self.begin_step(&want_of(update));
-        let reply = self.chain.apply_step(update, Conflict::Merge, false, self.timestamps);
+        let mut timestamps = StepTimestamps {
+            of_update: self.timestamps,
+            drains: self.program.drains,
+        };
+        let reply = self.chain.apply_step(update, Conflict::Merge, false, &mut timestamps);
         self.is_undecided |= reply.is_none();
         reply.unwrap_or(Ok(UpdateReply::Done))
     }
@@ -209,5 +215,28 @@ impl ProgramKey for RunningKey<'_, '_> {
 
     fn is_stopped(&self) -> bool {
         self.is_undecided || *self.work_us > PROGRAM_WORK_US_MAX
+    }
+}
+
+/// Tells the steps of a program whether it has read what they reset.
+struct StepTimestamps<'a> {
+    of_update: &'a mut dyn NextTimestamp,
+    drains: bool,
+}
+
+impl NextTimestamp for StepTimestamps<'_> {
+    fn stamp(&mut self) -> Timestamp {
+        self.of_update.stamp()
+    }
+
+    fn expiry_of_new_key(&self) -> Option<Wall> {
+        self.of_update.expiry_of_new_key()
+    }
+
+    fn resets(&self) -> Resets {
+        match self.of_update.resets() {
+            Resets::Observed if self.drains => Resets::Draining,
+            other => other,
+        }
     }
 }

@@ -5,12 +5,15 @@
 //! `cleared_at`, which hides older fields. The *head* is the record under the key's empty sort key; each field of a
 //! hash is a record of its own, and *shows* if a client can see it.
 
+use std::borrow::Cow;
+
 use bytes::{Bytes, BytesMut};
 
-use crate::base::time::Wall;
+use crate::base::time::{Hlc, Wall};
 use crate::model::causality::{Expiry, LwwRecord, Payload, Timestamp, Value};
 use crate::model::keyspace::collections::head_of;
 use crate::model::keyspace::head::{Head, Kind};
+use crate::model::keyspace::resets::{Resets, taking_expired};
 use crate::model::keyspace::{ExpireIf, ExpiryChange, Gathered, KeyKind, Update, UpdateReply};
 use crate::model::outcome::Cause;
 
@@ -30,6 +33,11 @@ pub trait NextTimestamp {
     /// When a key expires that the update creates without naming an expiry.
     fn expiry_of_new_key(&self) -> Option<Wall> {
         None
+    }
+
+    /// The rules that the update's resets follow.
+    fn resets(&self) -> Resets {
+        Resets::ByTime
     }
 }
 
@@ -70,10 +78,20 @@ pub fn apply(
     value_bytes_max: u32,
     timestamps: &mut dyn NextTimestamp,
 ) -> Result<Applied, Cause> {
-    let head = Head::of(gathered, wall);
+    let resets = timestamps.resets();
+    let mut record = gathered.head.as_deref().map(Cow::Borrowed);
+    let expired = (resets != Resets::ByTime)
+        .then(|| taking_expired(gathered, wall))
+        .flatten();
+    if let (Some(record), Some(expired)) = (&mut record, &expired) {
+        record.to_mut().merge(expired);
+    }
+    let head = Head::of_record(record.as_deref(), gathered.partition_cleared_at, wall);
     let kind = head.key_kind(gathered);
     let mut key = Key {
         gathered,
+        record,
+        resets,
         head,
         kind,
         wall,
@@ -120,7 +138,7 @@ pub fn apply(
         }
     };
     Ok(Applied {
-        writes: key.writes,
+        writes: key.into_writes(expired),
         reply,
     })
 }
@@ -128,6 +146,9 @@ pub fn apply(
 /// A key while an update is applied to it.
 pub(super) struct Key<'a> {
     pub gathered: &'a Gathered,
+    /// The head that was read, without what this update takes because it has expired.
+    pub record: Option<Cow<'a, LwwRecord>>,
+    pub resets: Resets,
     pub head: Head,
     /// The key's type as far as was gathered; `None` if there is no string and no field that shows.
     pub kind: Option<KeyKind>,
@@ -184,8 +205,16 @@ impl Key<'_> {
     }
 
     fn delete(&mut self) {
-        let timestamp = self.timestamps.stamp();
-        self.write_head(head_write(timestamp, Payload::Tombstone, None));
+        self.reset(Payload::Tombstone, None);
+    }
+
+    /// The registers that erase what a clear or an outlived expiry hides of a record. Only the clear goes by time.
+    pub(super) fn erasure(&self, hidden_up_to: Hlc, cleared_at: Hlc) -> LwwRecord {
+        let mut registers = LwwRecord::erasure(hidden_up_to);
+        if self.is_observing() && hidden_up_to > cleared_at {
+            registers.change_observed(|observed| observed.floor = cleared_at);
+        }
+        registers
     }
 
     /// Sets the expiry register alone, so that a concurrent write of the value keeps its own. Shares that the old
@@ -195,12 +224,13 @@ impl Key<'_> {
             timestamp: self.timestamps.stamp(),
             at,
         };
-        let counter = self.gathered.head.as_ref().filter(|head| !head.shares.is_empty());
-        let hidden_up_to = counter.map(|counter| counter.hidden_up_to(self.gathered.partition_cleared_at));
-        self.write_head(LwwRecord {
-            expiry,
-            ..LwwRecord::erasure(hidden_up_to.unwrap_or_default())
-        });
+        let cleared_at = self.gathered.partition_cleared_at;
+        let counter = self.record.as_deref().filter(|head| !head.shares.is_empty());
+        let hidden_up_to = counter.map(|counter| counter.hidden_up_to(cleared_at));
+        let mut registers = self.erasure(hidden_up_to.unwrap_or_default(), cleared_at);
+        registers.expiry = expiry;
+        registers.merge(&self.covering_read(expiry.timestamp.hlc, at));
+        self.write_head(registers);
     }
 
     fn expire_at(&mut self, at: Wall) {
@@ -209,7 +239,9 @@ impl Key<'_> {
         } else if let (Kind::NoHead, Some(kind)) = (&self.head.kind, self.kind) {
             // Fields that outlived their head: the expiry needs a head that it belongs to.
             let timestamp = self.timestamps.stamp();
-            self.write_head(registers_of(timestamp, head_of(kind), Some(at)));
+            let mut registers = registers_of(timestamp, head_of(kind), Some(at));
+            registers.merge(&self.covering_read(timestamp.hlc, Some(at)));
+            self.write_head(registers);
         } else {
             self.write_expiry(Some(at));
         }
@@ -218,11 +250,18 @@ impl Key<'_> {
     fn set(&mut self, value: &Bytes, expiry: ExpiryChange, return_old: bool) -> Result<UpdateReply, Cause> {
         let old = if return_old { self.string()? } else { None };
         self.check_size(value.len())?;
-        match expiry {
-            ExpiryChange::Keep => self.write_string(value.clone(), self.expiry_after_edit()),
-            ExpiryChange::Clear => self.write_string(value.clone(), None),
-            ExpiryChange::At(at) if at <= self.wall => self.delete(),
-            ExpiryChange::At(at) => self.write_string(value.clone(), Some(at)),
+        let expires_at = match expiry {
+            ExpiryChange::Keep => self.expiry_after_edit(),
+            ExpiryChange::Clear => None,
+            ExpiryChange::At(at) => Some(at),
+        };
+        let is_over = matches!(expiry, ExpiryChange::At(at) if at <= self.wall);
+        if is_over {
+            self.delete();
+        } else if return_old || self.resets == Resets::Draining {
+            self.reset(Payload::Value(Value::plain(value.clone())), expires_at);
+        } else {
+            self.write_string(value.clone(), expires_at);
         }
         Ok(if return_old {
             UpdateReply::Value(old)

@@ -7,7 +7,8 @@ use serde_json::{Map, Value, json};
 use torc_core::base::time::{Hlc, Wall};
 use torc_core::model::bucket::Bucket;
 use torc_core::model::causality::{
-    ClientContext, Context, LwwRecord, Payload, Record, RequestRecords, SiblingsRecord, codec, parse_integer, token,
+    ClientContext, Context, Lifetime, LwwRecord, Payload, Record, RequestRecords, SiblingsRecord, codec, parse_integer,
+    token,
 };
 use torc_core::model::outcome::{Inspected, InspectedState};
 use torc_core::model::seal::Seal;
@@ -109,7 +110,7 @@ fn siblings(record: &SiblingsRecord, seal: &Seal, nodes: &impl NodeNames) -> Map
 fn register(record: &LwwRecord, seal: &Seal, nodes: &impl NodeNames) -> Map<String, Value> {
     let shown = record.totalled(Hlc::ZERO);
     let mut parts = payload(&shown.payload);
-    if !record.shares.is_empty() {
+    if record.is_counter() {
         parts.insert("holds".into(), "counter".into());
         parts.insert("counter".into(), counter(record, &shown.payload, nodes));
     }
@@ -150,7 +151,37 @@ fn counter(record: &LwwRecord, total: &Payload, nodes: &impl NodeNames) -> Value
             "expired": counted.shares.as_slice().binary_search(share).is_err(),
         })
     });
+    let shares = shares.chain(observed_shares(record, nodes));
     json!({ "total": total, "start": start.map(|start| start.to_string()), "shares": Value::from_iter(shares) })
+}
+
+/// The fold, and what no reset has taken of each share that follows observed removes.
+fn observed_shares(record: &LwwRecord, nodes: &impl NodeNames) -> Vec<Value> {
+    let fold = record.observed.as_ref().and_then(|observed| observed.fold);
+    let mut shares = Vec::new();
+    for (began, writes) in record.observed_shares().iter().filter(|share| !share.1.is_all_taken()) {
+        let share = |node: Option<String>, steps: u64, sum: i128| {
+            json!({
+                "fold": node.is_none(),
+                "node": node,
+                "began": clock(began.hlc),
+                "steps": steps,
+                "sum": sum.to_string(),
+                "expired": false,
+                "expires_at": date_or_null(Some(writes.ends_at()).filter(|at| *at != Lifetime::NEVER)),
+            })
+        };
+        shares.extend(
+            fold.filter(|fold| fold.into == *began)
+                .map(|fold| share(None, 0, fold.sum)),
+        );
+        shares.push(share(
+            Some(names::node(began.dot.actor.node, nodes)),
+            writes.written.count.saturating_sub(writes.taken.count),
+            writes.written.sum.saturating_sub(writes.taken.sum),
+        ));
+    }
+    shares
 }
 
 fn payload(payload: &Payload) -> Map<String, Value> {

@@ -34,7 +34,7 @@ pub fn using(node: &Node, bucket: &str) -> Resp {
 
 /// Runs commands, which `; ` separates, and joins their replies likewise.
 #[track_caller]
-fn say(redis: &mut Resp, lines: &str) -> String {
+pub fn say(redis: &mut Resp, lines: &str) -> String {
     let mut replies = Vec::new();
     for line in lines.split("; ") {
         let reply = redis.call(line);
@@ -318,10 +318,10 @@ fn shares_that_a_flush_or_a_deletion_has_hidden_stay_gone() {
     cluster.make_bucket("votes", MERGE);
     cluster.make_bucket("imported", MERGE);
     let node = &cluster[0];
-    say(
-        &mut using(node, "votes"),
-        "INCRBY n 100; FLUSHDB; HINCRBY h f 100; DEL h",
-    );
+    // A `DEL` reads only the first fields.
+    let others = String::from_iter((0..20).map(|field| format!(" {field} v")));
+    let lines = format!("INCRBY n 100; FLUSHDB; HSET h{others}; HINCRBY h f 100; DEL h");
+    say(&mut using(node, "votes"), &lines);
     let cleared_by = UNIX_EPOCH.elapsed().expect("a clock").as_millis() as u64 + 1;
     for path in ["n", "h?sort=%01f"] {
         merge_shares(node, path, [Wall(cleared_by)]);

@@ -4,4 +4,5 @@ mod commands;
 mod data;
 mod data_centres;
 mod programs;
+mod resets;
 mod restarts;

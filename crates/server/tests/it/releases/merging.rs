@@ -1,5 +1,5 @@
-//! A merging bucket as 0.4.0 has stored it: in a node's directory, in an export and in backups. Its counters and sets
-//! are records of version 4.
+//! A merging bucket as each release has stored it: in a node's directory, in an export and in backups. Its counters and
+//! sets are records of version 4 in 0.4.0, and of version 5 in 0.5.0.
 
 use std::time::Duration;
 
@@ -7,6 +7,7 @@ use super::fixtures::{pack, unpack_into};
 use crate::backups::{back_up, listed, run};
 use crate::harness::{Cluster, Reply, Resp, Settings, eventually};
 
+const RELEASES: [&str; 2] = ["0.4.0", "0.5.0"];
 const HALVES: [&str; 2] = ["flushed", "logged"];
 /// Each start after a crash begins a share, and a counter with more than 16 is folded.
 const CRASHES: u64 = 18;
@@ -22,9 +23,9 @@ fn one_node() -> Cluster {
     cluster
 }
 
-fn with_fixture(names: &[&str]) -> Cluster {
+fn with_fixture(release: &str, names: &[&str]) -> Cluster {
     let mut cluster = one_node();
-    unpack_into(cluster.dir.path(), "0.4.0", "merging", names);
+    unpack_into(cluster.dir.path(), release, "merging", names);
     cluster.start_all();
     cluster
 }
@@ -86,29 +87,35 @@ fn check_and_count_on(cluster: &Cluster) {
 
 #[test]
 fn a_directory_with_a_merging_bucket_opens_whole_and_counts_on() {
-    check_and_count_on(&with_fixture(&["n1"]));
+    for release in RELEASES {
+        check_and_count_on(&with_fixture(release, &["n1"]));
+    }
 }
 
 #[test]
 fn the_export_of_a_merging_bucket_imports() {
-    let cluster = with_fixture(&["export"]);
-    run(
-        &cluster,
-        &format!("import --all {}/export", cluster.dir.path().display()),
-    );
-    check_and_count_on(&cluster);
+    for release in RELEASES {
+        let cluster = with_fixture(release, &["export"]);
+        run(
+            &cluster,
+            &format!("import --all {}/export", cluster.dir.path().display()),
+        );
+        check_and_count_on(&cluster);
+    }
 }
 
 #[test]
 #[ignore = "takes seconds: cargo xtask ci tests"]
 fn the_incremental_backup_of_a_merging_bucket_restores() {
-    let cluster = with_fixture(&["backups"]);
-    let id = listed(&cluster)[0]["id"].take();
-    run(
-        &cluster,
-        &format!("restore {} --bucket votes --yes", id.as_str().expect("an ID")),
-    );
-    check_and_count_on(&cluster);
+    for release in RELEASES {
+        let cluster = with_fixture(release, &["backups"]);
+        let id = listed(&cluster)[0]["id"].take();
+        run(
+            &cluster,
+            &format!("restore {} --bucket votes --yes", id.as_str().expect("an ID")),
+        );
+        check_and_count_on(&cluster);
+    }
 }
 
 #[test]
@@ -139,5 +146,10 @@ fn store_a_merging_bucket() {
         &format!("export --all {}/export", cluster.dir.path().display()),
     );
     cluster.stop_all();
-    pack(cluster.dir.path(), "0.4.0", "merging", &["n1", "export", "backups"]);
+    pack(
+        cluster.dir.path(),
+        env!("CARGO_PKG_VERSION"),
+        "merging",
+        &["n1", "export", "backups"],
+    );
 }

@@ -10,10 +10,12 @@ use crate::excuses::Excuse;
 use crate::history::History;
 use crate::history::keys::KeyHistory;
 use crate::history::merging::stores::numbers_of;
-use crate::history::merging::{CallId, Cell, MergedKey, MergingHistory, has};
+use crate::history::merging::{CallId, Cell, Form, MergedKey, MergingHistory, has};
 use crate::history::puts::WriteFate;
 use crate::world::World;
 use crate::world::data_centres::answers_of;
+
+const FORMS: [Form; 3] = [Form::Timed, Form::ObservedValue, Form::ObservedStep];
 
 impl MergingHistory {
     /// Notes how a call has ended.
@@ -57,7 +59,7 @@ impl MergingHistory {
         let cell = &mut self.keys[key].cells[cell];
         let above = Timestamp::end_of(record.last_write().hlc.next());
         cell.collected_below = cell.collected_below.max(above);
-        cell.bury_below(above);
+        FORMS.into_iter().for_each(|form| cell.bury_below(above, form));
     }
 
     /// Ends the promises about a key whose copies are all gone.
@@ -65,7 +67,7 @@ impl MergingHistory {
         let key = &mut self.keys[key];
         for cell in 0..key.cells.len() {
             let record = &history.keys[key.cells[cell].record];
-            let standing = key.reset_in(cell, history, |name| copies_of(name, record, world));
+            let standing = FORMS.map(|form| key.reset_in(cell, form, history, |name| copies_of(name, record, world)));
             let cell = &mut key.cells[cell];
             // Only other replicas could remember what was collected after a disk was copied.
             if matches!(record.replicas[..], [only] if world.hosts[only].has_old_disk) {
@@ -73,7 +75,9 @@ impl MergingHistory {
             }
             let copies = copies_of(&record.name, record, world);
             for (power, addition) in cell.additions.iter_mut().enumerate() {
-                addition.buried_by = addition.buried_by.min(standing.max(cell.collected_below));
+                addition.buried_by = addition
+                    .buried_by
+                    .min(standing[addition.form as usize].max(cell.collected_below));
                 let holds = |copy: &&LwwRecord| match addition.stamped {
                     Some((lowest, _)) if copy.payload == Payload::Member => copy.timestamp >= lowest,
                     _ => numbers_of(copy).any(|(_, sum)| has(sum, power)),
@@ -96,9 +100,12 @@ impl MergedKey {
             None => 1,
         };
         let sets = old_and_new_replicas(head, world);
-        for cell in 0..self.cells.len() {
+        for (cell, form) in (0..self.cells.len()).flat_map(|cell| FORMS.map(|form| (cell, form))) {
+            if !self.cells[cell].additions.iter().any(|addition| addition.form == form) {
+                continue;
+            }
             let at_replica = |&host: &usize| {
-                self.reset_in(cell, history, |name| {
+                self.reset_in(cell, form, history, |name| {
                     Vec::from_iter(world.believed(host, name).and_then(|record| record.as_lww()))
                 })
             };
@@ -115,14 +122,15 @@ impl MergedKey {
             {
                 world.coverage.excuse(Excuse::ResetDuringMove);
             }
-            self.cells[cell].bury_below(kept.unwrap_or(Timestamp::ZERO));
+            self.cells[cell].bury_below(kept.unwrap_or(Timestamp::ZERO), form);
         }
     }
 
-    /// The greatest timestamp of a write that replaces or hides a cell, among the given copies of each record.
+    /// The greatest timestamp of a write that replaces or hides a cell's additions of one form, among the given copies of each record.
     fn reset_in<'a>(
         &self,
         cell: usize,
+        form: Form,
         history: &History,
         copies: impl Fn(&RecordKey) -> Vec<&'a LwwRecord>,
     ) -> Timestamp {
@@ -130,16 +138,26 @@ impl MergedKey {
         if self.kind != KeyKind::String {
             heads.extend(copies(&history.keys[self.head].name));
         }
-        let clears = heads.iter().map(|head| Timestamp::end_of(head.cleared_at));
+        let clear_of = |head: &&LwwRecord| {
+            if form == Form::Timed {
+                head.cleared_at
+            } else {
+                head.floor()
+            }
+        };
+        let clears = heads.iter().map(clear_of).map(Timestamp::end_of);
         let own = copies(&history.keys[self.cells[cell].record].name);
-        let writes = own.iter().map(|record| record.timestamp);
+        let writes = own.iter().map(|record| match form {
+            Form::Timed | Form::ObservedValue => record.timestamp,
+            Form::ObservedStep => Timestamp::end_of(record.floor()),
+        });
         clears.chain(writes).max().unwrap_or(Timestamp::ZERO)
     }
 }
 
 impl Cell {
-    fn bury_below(&mut self, reset: Timestamp) {
-        for addition in &mut self.additions {
+    fn bury_below(&mut self, reset: Timestamp, form: Form) {
+        for addition in self.additions.iter_mut().filter(|addition| addition.form == form) {
             if addition.stamped.is_some_and(|(_, highest)| highest < reset) {
                 addition.buried_by = addition.buried_by.max(reset);
             }

@@ -10,6 +10,7 @@ pub(crate) mod stores;
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use torc_core::base::id::NodeId;
 use torc_core::base::time::{Hlc, Wall};
 use torc_core::model::causality::Timestamp;
 use torc_core::model::key::RecordKey;
@@ -40,6 +41,10 @@ pub(crate) enum Act {
     Expire(Wall),
     Persist,
     Flush,
+    /// An import of a member that a replica has held earlier, with the expiry that its head then had.
+    Import(Option<Wall>),
+    /// An `INCR` or `HSET` of a set's key.
+    Retype,
     Read,
 }
 
@@ -56,12 +61,28 @@ pub(crate) struct Call {
     pub fate: WriteFate,
 }
 
+/// How stores hold an addition, and so which writes replace it by their timestamps.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(crate) enum Form {
+    /// Any reset does.
+    Timed,
+    /// A value or a member with observed removes: a floor does, and a later write of its record.
+    ObservedValue,
+    /// An increment with observed removes: only a floor does.
+    ObservedStep,
+}
+
 /// An addition to a cell. Its index there is its power of four.
 #[derive(Debug)]
 pub(crate) struct Addition {
     pub call: CallId,
     /// The lowest and the highest timestamp under which stores have held it. An increment has that of its share.
     pub stamped: Option<(Timestamp, Timestamp)>,
+    pub form: Form,
+    /// The node and the clock of the earliest write in which stores have held it, if that follows observed removes.
+    pub written: Option<(NodeId, Hlc)>,
+    /// A store has held a reset that takes its step of a share, or a fold of that share.
+    pub is_step_taken: bool,
     /// The highest reset that replicas have stored above it, and have not lost.
     pub buried_by: Timestamp,
     /// Faults have destroyed every copy.
@@ -72,17 +93,19 @@ pub(crate) struct Addition {
 pub(crate) struct Cell {
     /// The name of the field or member; empty for a counter.
     pub field: Bytes,
-    record: KeyId,
+    pub record: KeyId,
     pub additions: Vec<Addition>,
     /// The highest clock of a `SET`, `DEL`, `HSET`, `HDEL` or `SREM` that a store has held in this record.
     pub reset_at: Hlc,
+    /// The highest floor that a store has held in this record.
+    pub floor: Hlc,
     /// Tombstone GC has removed what was below this.
     collected_below: Timestamp,
     /// The timestamps under which stores have held the member.
     member_stamps: BTreeSet<Timestamp>,
 }
 
-/// A Redis key, which keeps its type.
+/// A Redis key. It keeps its type, apart from [`Act::Retype`].
 #[derive(Debug)]
 pub(crate) struct MergedKey {
     pub kind: KeyKind,
@@ -93,6 +116,10 @@ pub(crate) struct MergedKey {
     pub calls: Vec<CallId>,
     /// The highest clock of a `FLUSHDB`, or of a deletion of the whole hash or set, that a store has held.
     pub cleared_at: Hlc,
+    /// As `cleared_at`, for the floors.
+    pub floor: Hlc,
+    /// How far any store has held each writer of fields as taken.
+    pub taken: BTreeMap<NodeId, Hlc>,
     /// The highest clock with which a client has written the head of the hash or set.
     pub head_at: Hlc,
     /// Each expiry that a store has held, and the highest clock with which it was set.
@@ -129,6 +156,7 @@ impl MergingHistory {
                 record,
                 additions: Vec::new(),
                 reset_at: Hlc::ZERO,
+                floor: Hlc::ZERO,
                 collected_below: Timestamp::ZERO,
                 member_stamps: BTreeSet::new(),
             });
@@ -141,6 +169,8 @@ impl MergingHistory {
             cells,
             calls: Vec::new(),
             cleared_at: Hlc::ZERO,
+            floor: Hlc::ZERO,
+            taken: BTreeMap::new(),
             head_at: Hlc::ZERO,
             expiries: BTreeMap::new(),
             lost_at_us: None,
@@ -161,6 +191,9 @@ impl MergingHistory {
             self.keys[key].cells[cell].additions.push(Addition {
                 call: id,
                 stamped: None,
+                form: Form::Timed,
+                written: None,
+                is_step_taken: false,
                 buried_by: Timestamp::ZERO,
                 is_void: false,
             });
@@ -198,14 +231,17 @@ impl MergingHistory {
 impl Act {
     #[must_use]
     pub(crate) fn adds(self) -> bool {
-        matches!(self, Self::Increment(_) | Self::Put | Self::Overwrite | Self::AddMember)
+        matches!(
+            self,
+            Self::Increment(_) | Self::Put | Self::Overwrite | Self::AddMember | Self::Import(_)
+        )
     }
 
     /// The expiry that it may set.
     #[must_use]
     pub(crate) fn expiry(self) -> Option<Wall> {
         match self {
-            Self::Increment(at) => at,
+            Self::Increment(at) | Self::Import(at) => at,
             Self::Expire(at) => Some(at),
             _ => None,
         }

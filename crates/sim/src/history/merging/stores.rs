@@ -3,11 +3,12 @@
 //! An *erasure* is a tombstone that a node writes of its own accord, for what a reset already hides. It is never taken
 //! for a reset here, so it excuses no loss.
 
+use torc_core::base::id::NodeId;
 use torc_core::base::time::Hlc;
-use torc_core::model::causality::{LwwRecord, Payload, Timestamp};
+use torc_core::model::causality::{LwwRecord, Payload, Share, Timestamp};
 use torc_core::model::keyspace::KeyKind;
 
-use crate::history::merging::{Addition, Call, Cell, MergingHistory, has, number_in};
+use crate::history::merging::{Addition, Call, Cell, Form, MergingHistory, has, number_in};
 use crate::history::puts::WriteFate;
 use crate::world::disk::Changed;
 
@@ -17,6 +18,7 @@ impl MergingHistory {
         let Some(record) = changed.after.as_lww() else { return };
         for key in self.keys.iter_mut().filter(|key| key.partition_head == changed.key) {
             key.cleared_at = key.cleared_at.max(record.cleared_at);
+            key.floor = key.floor.max(record.cleared_at);
         }
         let Some(&(key, cell)) = self.by_name.get(&changed.key) else {
             return;
@@ -26,6 +28,14 @@ impl MergingHistory {
             let set_at = key.expiries.entry(at).or_insert(Hlc::ZERO);
             *set_at = record.expiry.timestamp.hlc.max(*set_at);
         }
+        for (node, writes) in record.writers() {
+            let taken = key.taken.entry(*node).or_default();
+            *taken = writes.taken.clock.max(*taken);
+        }
+        if !is_erased(record) {
+            let floor = cell.map_or(&mut key.floor, |cell| &mut key.cells[cell].floor);
+            *floor = record.floor().max(*floor);
+        }
         match cell {
             None if is_erased(record) => {}
             None => {
@@ -33,13 +43,13 @@ impl MergingHistory {
                 key.head_at = key.head_at.max(record.timestamp.hlc);
             }
             Some(cell) if key.kind == KeyKind::Set => key.cells[cell].learn_member(record, &self.calls),
-            Some(cell) => key.cells[cell].learn_counter(record),
+            Some(cell) => key.cells[cell].learn_counter(record, changed.key.is_field()),
         }
     }
 }
 
 impl Cell {
-    fn learn_counter(&mut self, record: &LwwRecord) {
+    fn learn_counter(&mut self, record: &LwwRecord, is_field: bool) {
         if !is_erased(record) {
             self.reset_at = self.reset_at.max(record.timestamp.hlc);
         }
@@ -47,6 +57,21 @@ impl Cell {
             let additions = self.additions.iter_mut().enumerate();
             for (_, addition) in additions.filter(|(power, _)| has(sum, *power)) {
                 addition.note_stamp(timestamp);
+                if timestamp == record.timestamp {
+                    addition.note_value(record, is_field);
+                }
+            }
+        }
+        let fold = record.observed.as_ref().and_then(|observed| observed.fold);
+        for (power, addition) in self.additions.iter_mut().enumerate() {
+            addition.is_step_taken |= fold.is_some_and(|fold| has(fold.sum, power));
+            for (began, writes) in record
+                .observed_shares()
+                .iter()
+                .filter(|(_, writes)| has(writes.written.sum, power))
+            {
+                addition.note_write(Form::ObservedStep, (began.dot.actor.node, writes.written.clock));
+                addition.is_step_taken |= has(writes.taken.sum, power);
             }
         }
     }
@@ -58,12 +83,29 @@ impl Cell {
         } else if self.member_stamps.insert(record.timestamp) {
             let is_open =
                 |addition: &&mut Addition| matches!(calls[addition.call].fate, WriteFate::Pending | WriteFate::Unknown);
-            (self.additions.iter_mut().filter(is_open)).for_each(|addition| addition.note_stamp(record.timestamp));
+            for addition in self.additions.iter_mut().filter(is_open) {
+                addition.note_stamp(record.timestamp);
+                addition.note_value(record, true);
+            }
         }
     }
 }
 
 impl Addition {
+    fn note_value(&mut self, record: &LwwRecord, is_field: bool) {
+        if is_field && record.has_observed_value() {
+            let timestamp = record.timestamp;
+            self.note_write(Form::ObservedValue, (timestamp.dot.actor.node, timestamp.hlc));
+        }
+    }
+
+    fn note_write(&mut self, form: Form, write: (NodeId, Hlc)) {
+        self.form = self.form.max(form);
+        if self.written.is_none_or(|(_, clock)| write.1 < clock) {
+            self.written = Some(write);
+        }
+    }
+
     fn note_stamp(&mut self, timestamp: Timestamp) {
         let (lowest, highest) = self.stamped.unwrap_or((timestamp, timestamp));
         self.stamped = Some((lowest.min(timestamp), highest.max(timestamp)));
@@ -83,5 +125,14 @@ pub(super) fn numbers_of(record: &LwwRecord) -> impl Iterator<Item = (Timestamp,
         _ => None,
     };
     let shares = record.shares.as_slice().iter().map(|share| (share.began, share.sum));
-    value.into_iter().chain(shares)
+    let observed = (record.observed_shares().iter()).map(|(began, writes)| (*began, writes.written.sum));
+    let fold = record.observed.as_ref().and_then(|observed| observed.fold);
+    let folded = fold.map(|fold| (fold.into, fold.sum));
+    value.into_iter().chain(shares).chain(observed).chain(folded)
+}
+
+#[must_use]
+pub(crate) fn is_folded(counter: &LwwRecord) -> bool {
+    counter.shares.as_slice().iter().any(Share::is_fold)
+        || counter.observed.as_ref().is_some_and(|it| it.fold.is_some())
 }

@@ -25,7 +25,8 @@ impl<'a> LongForm<'a> {
         let Payload::Value(value) = &lww.payload else {
             return None;
         };
-        if value.data.len() < VALUE_BYTES_MIN || lww.needs_merging() || requests::form_of(&lww.marks) == Form::Whole {
+        let is_merging = lww.needs_merging() || lww.observed.is_some();
+        if value.data.len() < VALUE_BYTES_MIN || is_merging || requests::form_of(&lww.marks) == Form::Whole {
             return None;
         }
         let mut emptied = lww.clone();

@@ -5,7 +5,8 @@
 //! | version u8 | form u8 | body (v1, v2) | CRC32C u32 LE of everything before |
 //! ```
 //!
-//! Version 2 adds when each entry of the version vector last grew, 3 more room for request ids, 4 counters and sets.
+//! Version 2 adds when each entry of the version vector last grew, 3 more room for request ids, 4 counters and sets,
+//! and 5 observed removes.
 
 use bytes::Bytes;
 use twox_hash::XxHash3_128;
@@ -24,6 +25,7 @@ pub(crate) mod v1;
 mod v2;
 mod v3;
 mod v4;
+mod v5;
 
 /// The version of a record without growth times.
 pub const VERSION: u8 = 1;
@@ -33,6 +35,8 @@ pub(crate) const VERSION_TIMED: u8 = 2;
 pub(crate) const VERSION_MARKED: u8 = 3;
 /// The version of a record that only a merging bucket can hold.
 pub(crate) const VERSION_MERGING: u8 = 4;
+/// The version of a record with observed removes.
+pub(crate) const VERSION_OBSERVED: u8 = 5;
 const CHECKSUM_BYTES: usize = 4;
 
 /// Why bytes are no record.
@@ -116,7 +120,7 @@ fn decode_within(bytes: &[u8], values: &Bytes, items_max: usize) -> Result<Recor
 #[inline]
 fn verified(bytes: &[u8]) -> Result<&[u8], CodecError> {
     let version = *bytes.first().ok_or(CodecError::Malformed)?;
-    if !(VERSION..=VERSION_MERGING).contains(&version) {
+    if !(VERSION..=VERSION_OBSERVED).contains(&version) {
         return Err(CodecError::BadVersion(version));
     }
     let end = bytes
@@ -167,6 +171,7 @@ pub(crate) fn lend_kept(bytes: &[u8]) -> Option<(LwwRecord, &[u8])> {
 #[inline]
 fn read_body(version: u8, values: &Bytes, cursor: Cursor<'_>) -> Result<Record, Malformed> {
     Ok(match version {
+        VERSION_OBSERVED => Record::Lww(v5::read(values, cursor)?),
         VERSION_MERGING => Record::Lww(v4::read(values, cursor)?),
         VERSION_MARKED => v3::read(values, cursor)?,
         VERSION_TIMED => Record::Siblings(v2::read(values, cursor)?),
@@ -267,6 +272,10 @@ fn append_hashed_name(key: &RecordKey, out: &mut Vec<u8>) {
 fn append(record: &Record, out: &mut Vec<u8>) {
     let start = out.len();
     match record {
+        Record::Lww(record) if let Some(observed) = &record.observed => {
+            out.push(VERSION_OBSERVED);
+            v5::push(record, observed, out);
+        }
         Record::Lww(record) if record.needs_merging() => {
             out.push(VERSION_MERGING);
             v4::push(record, out);
@@ -462,6 +471,39 @@ mod tests {
     }
 
     #[test]
+    fn a_record_with_observed_removes_has_these_bytes_for_ever() {
+        use crate::model::causality::{Fold, Lifetime, Step, Writes};
+        let step = |clock, count, sum| Step {
+            clock: Hlc(clock),
+            count,
+            sum,
+        };
+        let lifetime = Lifetime {
+            set_at: Hlc(7),
+            ends_at: Wall(1_000),
+        };
+        let share = Writes {
+            taken: step(8, 1, 5),
+            ..Writes::under(lifetime, step(9, 2, -3))
+        };
+        let mut record = lww(b"1");
+        let began = record.timestamp;
+        record.change_observed(|observed| {
+            observed.floor = Hlc(2);
+            observed.fold = Some(Fold { into: began, sum: 40 });
+            observed.lifetime = Some(lifetime);
+            observed.merge_share(began, &share);
+            observed.merge_writer(NodeId(3), &Writes::under(Lifetime::UNSET, Step::at(Hlc(6))));
+        });
+        assert_eq!(
+            hex(&encode(&Record::Lww(record))),
+            "0503020807060504030201010000001817161514131211ac0205500007e9070108070605040302010100000018171615141312\
+             11ac0205090205000208010a00000107e907010103060000000000010000010000050807060504030201010000001817161514\
+             131211ac02050031330027e4"
+        );
+    }
+
+    #[test]
     fn moments_of_growth_are_of_the_context_and_there_is_one() {
         let good = encode(&Record::Siblings(timed_siblings()));
         let body = |bytes: &[u8]| bytes[..bytes.len() - CHECKSUM_BYTES].to_vec();
@@ -514,8 +556,8 @@ mod tests {
         flipped[20] ^= 1;
         assert_eq!(decode(&Bytes::from(flipped)), Err(CodecError::BadChecksum));
         let mut newer = good.clone();
-        newer[0] = 5;
-        assert_eq!(decode(&Bytes::from(newer)), Err(CodecError::BadVersion(5)));
+        newer[0] = 6;
+        assert_eq!(decode(&Bytes::from(newer)), Err(CodecError::BadVersion(6)));
         assert_eq!(decode(&Bytes::new()), Err(CodecError::Malformed));
         let mut longer = good[..good.len() - 4].to_vec();
         longer.push(0);
@@ -607,7 +649,7 @@ mod tests {
 
         #[test]
         fn no_sealed_bytes_panic(
-            version in VERSION..=VERSION_MERGING,
+            version in VERSION..=VERSION_OBSERVED,
             form in prop_oneof![Just(0_u8), any::<u8>()],
             rest in prop::collection::vec(prop_oneof![0_u8..4, any::<u8>()], 0..200),
         ) {

@@ -63,7 +63,10 @@ pub(super) type Actors = SmallVec<[ActorId; 4]>;
 pub(super) fn bytes_expected(record: &Record) -> usize {
     let marks = |marks: &RequestRecords| marks.as_slice().len() * 128 + marks.replaced().len() * 16;
     match record {
-        Record::Lww(record) => 72 + record.payload.bytes() + marks(&record.marks) + 40 * record.shares.as_slice().len(),
+        Record::Lww(record) => {
+            let shares = 40 * record.shares.as_slice().len() + 96 * record.observed_items();
+            72 + record.payload.bytes() + marks(&record.marks) + shares
+        }
         Record::Siblings(record) => {
             let versions: usize = record
                 .siblings
@@ -230,6 +233,7 @@ pub(super) fn read_lww_up_to_value(
         expiry,
         marks,
         shares: Shares::default(),
+        observed: None,
     })
 }
 

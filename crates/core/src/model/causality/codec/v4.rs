@@ -40,9 +40,7 @@ pub(super) fn push(record: &LwwRecord, out: &mut Vec<u8>) {
     for share in record.shares.as_slice() {
         v1::push_timestamp(share.began, out);
         push_varint(out, share.steps);
-        let zigzag = ((share.sum << 1) ^ (share.sum >> 127)).cast_unsigned();
-        push_varint(out, zigzag as u64);
-        push_varint(out, (zigzag >> 64) as u64);
+        push_sum(share.sum, out);
     }
     v1::push_lww(record, requests_form, out);
 }
@@ -50,6 +48,11 @@ pub(super) fn push(record: &LwwRecord, out: &mut Vec<u8>) {
 /// Reads flags and all that follows; the cursor is at the start of `bytes`, and the version has been checked.
 pub(super) fn read(bytes: &Bytes, mut cursor: Cursor<'_>) -> Result<LwwRecord, Malformed> {
     let _version = cursor.u8()?;
+    let record = read_from_flags(bytes, cursor)?;
+    record.needs_merging().then_some(record).ok_or(Malformed)
+}
+
+pub(super) fn read_from_flags(bytes: &Bytes, mut cursor: Cursor<'_>) -> Result<LwwRecord, Malformed> {
     let flags = cursor.u8()?;
     let shares = read_shares(&mut cursor)?;
     let form = cursor.u8()?;
@@ -67,7 +70,7 @@ pub(super) fn read(bytes: &Bytes, mut cursor: Cursor<'_>) -> Result<LwwRecord, M
     };
     let has_erased_share = (shares.as_slice().first()).is_some_and(|first| first.began <= record.timestamp);
     record.shares = shares;
-    if form & v1::LWW == 0 || has_erased_share || !record.needs_merging() {
+    if form & v1::LWW == 0 || has_erased_share {
         return Err(Malformed);
     }
     Ok(record)
@@ -79,11 +82,21 @@ fn read_shares(cursor: &mut Cursor<'_>) -> Result<Shares, Malformed> {
     for _ in 0..count {
         let began = v1::read_timestamp(cursor)?;
         let steps = cursor.varint()?;
-        let low = cursor.varint()?;
-        let high = cursor.varint()?;
-        let zigzag = u128::from(high) << 64 | u128::from(low);
-        let sum = (zigzag >> 1).cast_signed() ^ -i128::from(low & 1);
+        let sum = read_sum(cursor)?;
         shares.push(Share { began, steps, sum });
     }
     Shares::from_sorted(shares).ok_or(Malformed)
+}
+
+pub(super) fn push_sum(sum: i128, out: &mut Vec<u8>) {
+    let zigzag = ((sum << 1) ^ (sum >> 127)).cast_unsigned();
+    push_varint(out, zigzag as u64);
+    push_varint(out, (zigzag >> 64) as u64);
+}
+
+pub(super) fn read_sum(cursor: &mut Cursor<'_>) -> Result<i128, Malformed> {
+    let low = cursor.varint()?;
+    let high = cursor.varint()?;
+    let zigzag = u128::from(high) << 64 | u128::from(low);
+    Ok((zigzag >> 1).cast_signed() ^ -i128::from(low & 1))
 }

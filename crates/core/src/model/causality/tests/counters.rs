@@ -35,7 +35,7 @@ fn counter(value: &'static str, shares: Vec<Share>) -> LwwRecord {
 }
 
 fn shown(record: &LwwRecord, wall: Wall, cleared_at: Hlc) -> Option<Bytes> {
-    match &record.totalled(cleared_at).payload {
+    match &record.shown_at(cleared_at, wall).payload {
         Payload::Value(value) if record.is_visible(wall, cleared_at) => Some(value.data.clone()),
         _ => None,
     }
@@ -141,8 +141,9 @@ proptest! {
         let record = record.healed();
         let cleared_at = Hlc(cleared_at);
         let wall = Wall(wall);
-        if !record.shares.is_empty() {
-            let exported = record.without_hidden(cleared_at);
+        // No share can outlive an expiry at the clock zero, which stands for none.
+        prop_assume!(record.expiry_clock() != Some(Hlc::ZERO));
+        if let Some(exported) = record.exported(cleared_at, wall) {
             prop_assert_eq!(shown(&exported, wall, Hlc::ZERO), shown(&record, wall, cleared_at));
         }
     }
