@@ -68,6 +68,22 @@ groups:
           summary: "{{ $labels.instance }}: the node refuses writes with a request id in available buckets, since it can't tell whose clock is right{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
           action: "Set the clocks of all nodes right, or bring back the nodes that are down."
           manual: "docs/guide/conflicts.md#clocks-and-expiry"
+      - alert: TorcDataCentreBehind
+        expr: torc_finding{finding="data_centre_behind"} > 0
+        for: 5m
+        labels: { severity: ticket, finding: data_centre_behind }
+        annotations:
+          summary: "{{ $labels.instance }}: another data centre may lack writes of this node that are over a minute old{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
+          action: "Repair or widen the link, and see that anti-entropy is not paused. Until it has caught up, don't switch this data centre off."
+          manual: "docs/operations/data-centres.md#how-far-a-site-is-behind"
+      - alert: TorcLocalQuorumFragile
+        expr: max by (job, bucket) (torc_finding{finding="local_quorum_fragile"} > 0)
+        for: 1h
+        labels: { severity: ticket, finding: local_quorum_fragile }
+        annotations:
+          summary: "a bucket's local quorum needs all its replicas in a data centre, so one dead node fails requests{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
+          action: "Give it three copies in each data centre that uses it: `torc bucket set BUCKET --placement DC=3,...`."
+          manual: "docs/operations/data-centres.md#place-the-buckets"
       - alert: TorcGroupWithoutMajority
         expr: torc_finding{finding="no_majority"} > 0
         for: 5m
@@ -444,6 +460,14 @@ groups:
           summary: "{{ $labels.instance }}: the last good backup may not restore: it is gone from the target, a file is corrupt, or the key is another{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
           action: "See that the target is mounted, and that all nodes have the right one and all keys. Then run `torc backup now`."
           manual: "docs/operations/backup.md#when-it-fails"
+      - alert: TorcBackupPartial
+        expr: max by (job, bucket) (torc_finding{finding="backup_partial"} > 0)
+        for: 5m
+        labels: { severity: ticket, finding: backup_partial }
+        annotations:
+          summary: "the last good backup was read in one data centre alone, and may lack the writes of the others{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
+          action: "Once the other data centres are back or removed, run `torc backup now`. Until then no old backup is deleted."
+          manual: "docs/operations/data-centres.md#backups"
       - alert: TorcBackupUndeleted
         expr: max by (job, bucket) (torc_finding{finding="backup_undeleted"} > 0)
         for: 1h

@@ -1,9 +1,10 @@
-//! A stream from a peer, in pieces: no bytes panic, a frame takes no more than its bytes, and what is read twice is
+//! A stream from a peer, plain or in chunks, and read in pieces: no bytes panic, and what is read twice is
 //! equal. A handshake that was read can be written, and is read as the same again.
 #![no_main]
 
 use bytes::BytesMut;
 use libfuzzer_sys::fuzz_target;
+use torc_core::protocol::wire::chunks::LinkDecoder;
 use torc_core::protocol::wire::{Frame, FrameDecoder, HEADER_BYTES, WireError, encode_hello_frame, encode_reply_frame};
 
 fuzz_target!(|data: &[u8]| {
@@ -18,7 +19,7 @@ fuzz_target!(|data: &[u8]| {
 });
 
 fn frames(pieces: &[&[u8]]) -> Vec<String> {
-    let decoder = FrameDecoder::new();
+    let mut decoder = LinkDecoder::default();
     let mut buffer = BytesMut::new();
     let mut read = Vec::new();
     for piece in pieces {

@@ -262,3 +262,20 @@ async fn a_wrong_checksum_marks_a_backup_as_damaged_so_that_retention_keeps_an_e
         ["Z-4", "Z-3", "Z-2"]
     );
 }
+
+#[tokio::test]
+async fn partial_backups_push_no_whole_one_out() {
+    let target = tempfile::tempdir().unwrap();
+    let archive = worker_at(&target).await.archive.clone();
+    for number in 1..=5 {
+        let mut manifest = full_backup(&archive, &target, number).await;
+        if number > 3 {
+            manifest.partial.push("strong".into());
+            archive.put_manifest(&manifest).await.unwrap();
+        }
+    }
+    archive.clean_up(CLUSTER, "Z-5", &[], DAY_MS, 9 * DAY_MS).await;
+    let left = archive.list_cluster(CLUSTER).await.unwrap().backups();
+    let left = Vec::from_iter(left.iter().map(|found| &*found.id));
+    assert_eq!(left, ["Z-5", "Z-4", "Z-3", "Z-2"]);
+}

@@ -55,6 +55,7 @@
  * @property {string} name
  * @property {{pending: number, delivered: number, homes: {home: string, records: number}[]}} hints
  * @property {number} dirty_ranges
+ * @property {{dc: string, behind_ms: number}[]} [data_centres]
  * @property {{exchanges: number, keys_repaired: number, bytes: number}} anti_entropy
  * @property {{running: boolean, share_done: number, ended_at: string | null, mended: number}} scrub
  * @property {{waiting: number, reaped: number}} reaping
@@ -195,6 +196,7 @@ export {};
  * @property {string} cluster_id
  * @property {boolean} own
  * @property {boolean} verified
- * @property {{base: string | null, bytes: number, buckets: string[], missing: Record<string, string>} | null} content
+ * @property {{base: string | null, bytes: number, buckets: string[], missing: Record<string, string>,
+ *   partial?: string[]} | null} content
  * @property {string | null} error
  */

@@ -27,6 +27,8 @@ const CHUNK_BYTES: usize = 64 << 10;
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Link {
     Up,
+    /// All connections together carry so many bytes a second in each direction. The rest waits in buffers.
+    Narrow(u32),
     /// A black hole: nothing arrives, and nobody is told. What TCP would send again arrives once the link is up.
     Held,
     /// Whoever sends anything loses the connection, as at a firewall that rejects.
@@ -42,6 +44,8 @@ pub struct Wan {
 struct Shared {
     one_way: Duration,
     link: Mutex<Link>,
+    /// For each direction, when a narrow link has sent what it was given.
+    busy_until: Mutex<[Instant; 2]>,
     is_over: AtomicBool,
 }
 
@@ -51,6 +55,7 @@ impl Wan {
         let shared = Arc::new(Shared {
             one_way: round_trip / 2,
             link: Mutex::new(Link::Up),
+            busy_until: Mutex::new([Instant::now(); 2]),
             is_over: AtomicBool::new(false),
         });
         let wan = Self { base_ports, shared };
@@ -107,6 +112,18 @@ impl Shared {
         }
     }
 
+    /// How long a link takes to send these bytes, and all that it was given before.
+    fn queue_time(&self, link: Link, sender: &str, bytes: usize) -> Duration {
+        let Link::Narrow(bytes_per_second) = link else {
+            return Duration::ZERO;
+        };
+        let now = Instant::now();
+        let mut busy_until = self.busy_until.lock().expect("no holder panics");
+        let until = &mut busy_until[usize::from(sender == DATA_CENTRES[0])];
+        *until = now.max(*until) + Duration::from_secs(bytes as u64) / bytes_per_second;
+        *until - now
+    }
+
     fn relay(&self, mut caller: TcpStream, own: &str, peer_port: u16) -> Result<()> {
         let (hello, data_centre) = read_hello(&mut caller)?;
         let is_remote = data_centre != own;
@@ -114,7 +131,7 @@ impl Shared {
             true => *self.link.lock().expect("no holder panics"),
             false => Link::Up,
         };
-        while link() != Link::Up {
+        while matches!(link(), Link::Held | Link::Reset) {
             // Nothing follows a hello until it is answered, so a caller that is readable has given up.
             if link() == Link::Reset || readable([&caller], Some(HELD_POLL_INTERVAL))? == [true] {
                 return Ok(());
@@ -130,7 +147,7 @@ impl Shared {
             let wait = due.map(|due| due.saturating_duration_since(Instant::now()));
             let are_readable = readable([&caller, &callee], wait)?;
             match link() {
-                Link::Up => {}
+                Link::Up | Link::Narrow(_) => {}
                 Link::Held => {
                     std::thread::sleep(HELD_POLL_INTERVAL);
                     continue;
@@ -138,9 +155,10 @@ impl Shared {
                 // The kernel answers with RST if a socket is closed with unread bytes.
                 Link::Reset => return Ok(()),
             }
-            for (direction, is_readable) in directions.iter_mut().zip(are_readable) {
+            let senders = [data_centre, own];
+            for ((direction, is_readable), sender) in directions.iter_mut().zip(are_readable).zip(senders) {
                 if is_readable {
-                    direction.receive(&mut buffer, delay)?;
+                    direction.receive(&mut buffer, |bytes| delay + self.queue_time(link(), sender, bytes))?;
                 }
                 direction.deliver()?;
             }
@@ -168,8 +186,9 @@ impl<'a> Direction<'a> {
     }
 
     /// At the end of the stream, what was sent before it still arrives, and then this fails.
-    fn receive(&mut self, buffer: &mut [u8], delay: Duration) -> Result<()> {
+    fn receive(&mut self, buffer: &mut [u8], delay_of: impl Fn(usize) -> Duration) -> Result<()> {
         let count = self.from.read(buffer)?;
+        let delay = delay_of(count);
         if count == 0 {
             std::thread::sleep(delay);
             self.deliver()?;

@@ -32,7 +32,7 @@ pub use self::options::Options;
 use self::reporting::report::Report;
 use self::reporting::sample::Sampler;
 use self::scenarios::meter::{self, Meter};
-use self::scenarios::{calm, rotation, rounds, securing, stages, upgrade, wave};
+use self::scenarios::{calm, rotation, rounds, securing, sites, stages, upgrade, wave};
 use crate::{children, server};
 
 /// Runs `cargo xtask chaos` with the flags of `words`, and with those that name programs.
@@ -62,7 +62,9 @@ fn lock(folder: &Path) -> anyhow::Result<File> {
 pub fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
     let program = options.torc.clone().map_or_else(|| server::build(root), Ok)?;
     let is_calm = options.calm || options.wave;
-    let judge = (!is_calm).then(|| history::build_judge(root)).transpose()?;
+    let judge = (!is_calm && !options.sites)
+        .then(|| history::build_judge(root))
+        .transpose()?;
     children::adopt_orphans()?;
     let dir = root.join("target/chaos/nodes");
     let _lock = lock(&root.join("target/chaos"))?;
@@ -73,6 +75,9 @@ pub fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
         options.seed,
         dir.display()
     );
+    if options.sites {
+        return sites::run(options, &program, &dir);
+    }
     let cluster = Arc::new(match is_calm {
         true => Cluster::start(
             &program,

@@ -46,6 +46,9 @@ pub struct Options {
     /// Kills, pauses, cuts, a full disk and an abort, each in every stage of a move.
     #[arg(long, conflicts_with_all = ["minutes", "faults", "changes", "calm", "wave"])]
     pub stages: bool,
+    /// Two data centres with local quorums: the link narrows or breaks, and a site has a wrong clock or dies.
+    #[arg(long, conflicts_with_all = ["faults", "changes", "calm", "wave", "stages", "secured", "machines"])]
+    pub sites: bool,
     /// The `torc` to run; by default a release build of this tree.
     #[arg(long, value_parser = program)]
     pub torc: Option<PathBuf>,

@@ -148,6 +148,7 @@ pub const PLAN: &[Round] = &[
             }),
             product_step("upgrade", &[], upgrade),
             product_step("chaos", &[], |root| chaos(root, "")),
+            product_step("sites-chaos", &[], |root| chaos(root, "--sites ")),
             product_step("secured-chaos", &[], |root| chaos(root, "--secured --machines ")),
             product_step("hosts", &[], crate::hosts::step),
             product_step("machines", &[], crate::hosts::machines_step),

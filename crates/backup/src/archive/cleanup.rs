@@ -101,8 +101,8 @@ impl Archive {
         }
     }
 
-    /// The folders of the newest verified full backups that still have all their files. They are kept, so that a
-    /// damaged backup does not push out one that restores.
+    /// The folders of the newest verified full backups that are whole and still have all their files. They are kept, so
+    /// that a damaged or partial backup does not push out one that restores.
     async fn newest_intact(&self, listing: &Listing, suspects: &[&str]) -> Result<BTreeSet<String>> {
         let all = listing.backups();
         let suspects = all.iter().filter(|found| suspects.contains(&&*found.id));
@@ -115,11 +115,11 @@ impl Archive {
                 continue;
             }
             let check = async {
-                self.check_files(&self.manifest(&found.path, true).await?, listing)
-                    .await
+                let manifest = self.manifest(&found.path, true).await?;
+                self.check_files(&manifest, listing).await.map(|()| manifest.partial)
             };
             match check.await {
-                Ok(()) => drop(intact.insert(folder.to_owned())),
+                Ok(partial) => intact.extend(partial.is_empty().then(|| folder.to_owned())),
                 Err(error @ Error::Target(_)) => return Err(error),
                 Err(why) => tracing::warn!(backup = found.id, %why, "an earlier full backup may not restore"),
             }

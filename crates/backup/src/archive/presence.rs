@@ -12,6 +12,14 @@ impl Archive {
     /// # Errors
     /// [`Error::Target`] if the target could not tell. Any other says why the backup may not restore.
     pub async fn check_backup(&self, cluster: &str, id: &str) -> Result<()> {
+        self.checked_manifest(cluster, id).await.map(drop)
+    }
+
+    /// As [`Self::check_backup`], and returns the manifest.
+    ///
+    /// # Errors
+    /// Those of [`Self::check_backup`].
+    pub async fn checked_manifest(&self, cluster: &str, id: &str) -> Result<Manifest> {
         let listing = self.list_cluster(cluster).await?;
         let found = listing.backups().into_iter().find(|found| found.id == id);
         let found = found.ok_or_else(|| Error::Refused(format!("it is not at {}", self.name)))?;
@@ -19,8 +27,9 @@ impl Archive {
             // Ask for the marker itself, since a listing may lag behind.
             self.peek(&found.path.replace(".manifest", ".verified")).await?;
         }
-        self.check_files(&self.manifest(&found.path, true).await?, &listing)
-            .await
+        let manifest = self.manifest(&found.path, true).await?;
+        self.check_files(&manifest, &listing).await?;
+        Ok(manifest)
     }
 
     /// Checks that all files of a manifest are there, with their sizes.

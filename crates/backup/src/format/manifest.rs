@@ -39,6 +39,9 @@ pub struct Manifest {
     pub buckets: Vec<SavedBucket>,
     /// The buckets that could not be saved, each with the reason.
     pub missing: BTreeMap<String, String>,
+    /// The buckets that were read in one data centre alone, since no quorum of all their replicas answered.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub partial: Vec<String>,
     /// The bucket of each Redis database, by its number.
     pub databases: BTreeMap<u8, String>,
     /// Redis's `notify-keyspace-events`, as bits.

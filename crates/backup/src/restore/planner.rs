@@ -109,6 +109,12 @@ impl Backups<'_> {
                 ));
                 continue;
             }
+            if manifest.partial.contains(&saved.name) {
+                planned.notes.push(format!(
+                    "Bucket '{}' was read in one data centre alone, and may lack the writes of the others.",
+                    saved.name
+                ));
+            }
             let (source, content) = source(saved, chosen, cluster, request, self.date)?;
             planned.add(saved, source, content, self, request)?;
             contents.push((saved.id, content));

@@ -14,7 +14,7 @@ use torc_core::model::outcome::Outcome;
 use torc_core::model::quorum::QuorumSize;
 use twox_hash::XxHash3_128;
 
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::format::manifest::{RANGES, SavedRange};
 use crate::save::destination::Destination;
 use crate::task::record_files::{RecordReader, RecordWriter};
@@ -29,17 +29,47 @@ struct Walk<'a> {
     worker: &'a Worker,
     bucket: &'a Bucket,
     range: u64,
+    quorum: QuorumSize,
     /// The storage key at which the next page begins; `None` at the end of the range.
     next: Option<Bytes>,
     /// The name of the last record that was returned.
     last: Vec<u8>,
 }
 
-pub(super) async fn save(to: &Destination<'_>, bucket: &Bucket, range: usize) -> Result<SavedRange> {
+/// Like [`save`] at a quorum of all replicas. If that does not answer, or `is_partial` says so already, a quorum of
+/// this node's data centre is read, and `is_partial` is set.
+pub(super) async fn save_or_part(
+    to: &Destination<'_>,
+    bucket: &Bucket,
+    range: usize,
+    is_partial: &mut bool,
+) -> Result<SavedRange> {
+    let why = match *is_partial {
+        true => None,
+        false => match save(to, bucket, range, QuorumSize::Quorum).await {
+            Err(why @ Error::Unavailable(_)) => Some(why),
+            whole => return whole,
+        },
+    };
+    *is_partial = true;
+    match save(to, bucket, range, QuorumSize::LocalQuorum).await {
+        // This data centre has no copy of some partition.
+        Err(Error::Refused(text)) => Err(why.unwrap_or(Error::Unavailable(text))),
+        part => part,
+    }
+}
+
+pub(super) async fn save(
+    to: &Destination<'_>,
+    bucket: &Bucket,
+    range: usize,
+    quorum: QuorumSize,
+) -> Result<SavedRange> {
     let mut walk = Walk {
         worker: to.worker,
         bucket,
         range: range as u64,
+        quorum,
         next: Some(RecordKey::range_start(bucket.id, (range as u64) << RANGE_SHIFT)),
         last: Vec::new(),
     };
@@ -96,8 +126,9 @@ impl Walk<'_> {
             start: KeysStart::At(start),
             want: KeysWant::Whole(PAGE_RECORDS),
             options: Options {
-                read: Some(QuorumSize::Quorum),
-                strict: true,
+                read: Some(self.quorum),
+                // A strict read counts the replicas of all data centres.
+                strict: !self.quorum.is_local(),
                 ..options()
             },
         };

@@ -2,14 +2,16 @@
 //! on. The copying tasks (stage 1) each save a consistent bucket or a hash range of the available ones, and list their
 //! files in an *index*. The next task merges the indexes into the *manifest*, and the last one verifies the backup.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use torc_core::base::features;
 use torc_core::base::id::BucketId;
 use torc_core::cluster::Cluster;
 use torc_core::cluster::backups::{Job, JobKind, Task};
+use torc_core::model::quorum::QuorumSize;
 
 use crate::error::{Error, Result, unknown_job};
 use crate::format::manifest::{Binary, Content, Manifest, RANGES, SavedBucket, SavedFile, SavedGroup, SavedRange};
@@ -26,6 +28,9 @@ struct CopyResult {
     index: SavedFile,
     /// The buckets that could not be saved. Later tasks skip them rather than wait for them again.
     missing: Vec<u32>,
+    /// The buckets that were read in one data centre alone. Later tasks don't wait for the others again.
+    #[serde(default)]
+    partial: Vec<u32>,
 }
 
 /// What a copying task has saved, by the buckets' ids.
@@ -91,6 +96,9 @@ impl BackupPlan {
         }
         let done = job.tasks.iter().filter_map(|task| result::<CopyResult>(task).ok());
         let missing = Vec::from_iter(done.flat_map(|done| done.missing));
+        let mut partial = partial_buckets(job);
+        // A node of 0.4.0 might write the manifest, and would not mark it.
+        let may_be_partial = has_several_data_centres(cluster) && cluster.has_feature(features::RELEASE_0_5);
         let mut index = Index::default();
         let is_own = |id: &u32| match step {
             Step::Group(own) => *id == own,
@@ -100,7 +108,13 @@ impl BackupPlan {
             let id = bucket.id.0;
             let saved = match step {
                 Step::Range(range) => {
-                    (available::save(to, bucket, range).await).map(|it| drop(index.ranges.insert(id, it)))
+                    let mut is_partial = partial.contains(&id);
+                    let saved = match may_be_partial {
+                        true => available::save_or_part(to, bucket, range, &mut is_partial).await,
+                        false => available::save(to, bucket, range, QuorumSize::Quorum).await,
+                    };
+                    partial.extend(is_partial.then_some(id));
+                    saved.map(|it| drop(index.ranges.insert(id, it)))
                 }
                 _ => (consistent::save(to, bucket.id, self.feed_ms).await).map(|it| drop(index.groups.insert(id, it))),
             };
@@ -116,6 +130,7 @@ impl BackupPlan {
         Ok(json(&CopyResult {
             index: put.await?,
             missing: index.missing.into_keys().collect(),
+            partial: partial.into_iter().collect(),
         }))
     }
 
@@ -151,9 +166,11 @@ impl BackupPlan {
             key,
             buckets: Vec::new(),
             missing: BTreeMap::new(),
+            partial: Vec::new(),
             databases: databases.collect(),
             events: catalog.events(),
         };
+        let partial = partial_buckets(job);
         for &id in self.consistent.iter().chain(&self.available) {
             // A bucket that was dropped during the backup does not count as missing.
             let Some((bucket, wanted)) = catalog.bucket(BucketId(id)).zip(cluster.wanted_by(BucketId(id))) else {
@@ -167,6 +184,9 @@ impl BackupPlan {
             saved.groups = saved.groups.max(cluster.groups_of(saved.id).count() as u16);
             let name = bucket.name.to_string();
             let settings = Binary(saved.to_saved(wanted));
+            if content.is_some() && partial.contains(&id) {
+                manifest.partial.push(name.clone());
+            }
             match content {
                 Some(content) => manifest.buckets.push(SavedBucket {
                     name,
@@ -203,11 +223,23 @@ impl BackupPlan {
         archive
             .put(&format!("{stem}.verified"), Bytes::from_static(b"verified\n"))
             .await?;
+        // Only a whole backup lets older ones expire.
+        let keep_ms = if manifest.partial.is_empty() { self.keep_ms } else { 0 };
         archive
-            .clean_up(&folder_of(cluster), to.id, &suspects(cluster), self.keep_ms, now_ms)
+            .clean_up(&folder_of(cluster), to.id, &suspects(cluster), keep_ms, now_ms)
             .await;
         Ok(())
     }
+}
+
+fn has_several_data_centres(cluster: &Cluster) -> bool {
+    BTreeSet::from_iter(cluster.members().map(|(_, member)| &member.dc)).len() > 1
+}
+
+/// The buckets that some copying task has read in one data centre alone.
+fn partial_buckets(job: &Job) -> BTreeSet<u32> {
+    let done = job.tasks.iter().filter_map(|task| result::<CopyResult>(task).ok());
+    done.flat_map(|done| done.partial).collect()
 }
 
 /// The IDs of the backups whose files may be damaged, as far as the last jobs tell.

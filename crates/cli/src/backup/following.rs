@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use indicatif::{HumanBytes, HumanCount, HumanDuration, ProgressBar};
 use serde_json::{Value, json};
-use torc_frontends::http::api::{BackupJob, BackupJobState, BackupStatus};
+use torc_frontends::http::api::{BackupJob, BackupJobKind, BackupJobState, BackupStatus, BackupsView};
 use torc_host::escaping::one_line;
 
 use super::STATUS;
@@ -55,8 +55,30 @@ pub(super) fn to_end(session: &mut Session, number: u64, notes: &[String]) -> Re
         failure.error["job"] = json!(job);
         return Err(failure);
     }
-    session.tell(&with_notes(json!(job), notes), &words(&job));
+    let partial = note_on_partial(&job, session);
+    let notes = [notes, partial.as_slice()].concat();
+    session.tell(&with_notes(json!(job), &notes), &words(&job));
+    if let Some(partial) = partial
+        && !session.json
+    {
+        note(&one_line(partial));
+    }
     Ok(())
+}
+
+/// Says so if the job has made a partial backup. Only a cluster in several data centres can.
+fn note_on_partial(job: &BackupJob, session: &mut Session) -> Option<String> {
+    let nodes = session.cluster().ok()?.nodes;
+    if job.kind != BackupJobKind::Backup || nodes.iter().all(|node| node.dc == nodes[0].dc) {
+        return None;
+    }
+    let all: BackupsView = session.read("/v1/backup/list").ok()?;
+    let backup = all
+        .backups
+        .into_iter()
+        .find(|backup| backup.own && backup.id == job.backup)?;
+    let buckets = backup.content?.partial.join(", ");
+    (!buckets.is_empty()).then(|| format!("The backup is partial: it has {buckets} as one data centre held them."))
 }
 
 /// A job's JSON, with the notes of its plan if there are any.

@@ -227,6 +227,9 @@ fn row(backup: &BackupView) -> [String; 6] {
     };
     let state = match Vec::from_iter(content.missing.keys().cloned()) {
         missing if !missing.is_empty() => format!("partial: lacks {}", missing.join(", ")),
+        _ if backup.verified && !content.partial.is_empty() => {
+            format!("partial: has {} of one data centre", content.partial.join(", "))
+        }
         _ if backup.verified => "verified".into(),
         _ => backup.error.clone().unwrap_or("not verified".into()),
     };

@@ -1,6 +1,7 @@
 //! `torc cluster`: shows and changes the membership.
 
 mod change;
+mod pin;
 mod reports;
 mod security;
 mod status;
@@ -83,7 +84,14 @@ pub enum ClusterCommand {
         /// The bucket
         bucket: String,
     },
-    /// Wait until nothing moves, all nodes are ready, and every hint is delivered
+    /// Keep the buckets that have no placement in one data centre; run it before another one joins
+    Pin {
+        /// The data centre [default: the cluster's only one]
+        dc: Option<String>,
+        #[command(flatten)]
+        consent: Consent,
+    },
+    /// Wait until nothing moves, all nodes are ready, every hint is delivered, and all data centres have caught up
     Wait(WaitArgs),
     /// Say whether a node or a machine may stop now without a request failing
     MayStop {
@@ -153,6 +161,7 @@ pub fn run(command: &ClusterCommand, session: &mut Session) -> Result<(), Failur
             change::begin(ChangeBody { capacity, ..none }, consent, session)
         }
         ClusterCommand::SetDatabase { number, bucket } => change::set_database(*number, bucket, session),
+        ClusterCommand::Pin { dc, consent } => pin::run(dc.as_deref(), consent, session),
         ClusterCommand::Wait(args) => wait::run(args, session),
         ClusterCommand::MayStop { name, machine, timeout } => {
             let stopping = match machine {

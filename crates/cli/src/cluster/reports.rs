@@ -1,6 +1,8 @@
 //! Status reports from each member. The node that describes the cluster knows only its own links, so some reasons why a
 //! change is blocked can be found only here.
 
+use std::collections::BTreeMap;
+
 use torc_frontends::http::api::{ClusterState, ClusterView, MovesView, NodeRow, PaceView, StatusView, StoreView};
 
 use super::status::not_ready;
@@ -52,6 +54,20 @@ impl<'a> Reports<'a> {
             findings.add_status(&report.node.name, report.status.as_ref().ok_or(&silent));
         }
         findings.without_consequences()
+    }
+
+    /// A line for each data centre that is a second or more behind another.
+    pub(super) fn data_centres_behind(&self) -> Vec<String> {
+        let mut behind = BTreeMap::<(&str, &str), u64>::new();
+        for report in &self.all {
+            for view in report.status.iter().flat_map(|status| &status.data_centres) {
+                let seconds = behind.entry((&view.dc, &report.node.dc)).or_default();
+                *seconds = (view.behind_ms / 1_000).max(*seconds);
+            }
+        }
+        behind.retain(|_, seconds| *seconds > 0);
+        let line = |((dc, other), seconds)| format!("Data centre {dc} is {seconds} s behind {other}.");
+        behind.into_iter().map(line).collect()
     }
 
     /// A line for each thing that blocks a change.

@@ -54,6 +54,7 @@ pub(super) fn run(session: &mut Session) -> Result<(), Failure> {
     for line in group_lines(&cluster.groups).into_iter().chain(work(&cluster, &reports)) {
         say(&line);
     }
+    reports.data_centres_behind().iter().for_each(|line| say(line));
     let BucketsView { buckets, pool, .. } = session.read("/v1/buckets")?;
     for BucketView { name, n, n_wanted, .. } in buckets.into_iter().chain(pool) {
         if cluster.state == ClusterState::Settled && n < n_wanted {

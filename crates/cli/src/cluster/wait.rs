@@ -1,5 +1,6 @@
-//! Commands that wait: until the cluster is settled (no partition moves, and all writes that were kept for absent
-//! replicas, the *hints*, are delivered), until nodes have left, or until a node may stop.
+//! Commands that wait: until the cluster is settled (no partition moves, all writes that were kept for absent
+//! replicas, the *hints*, are delivered, and each data centre has the others' writes from before the wait), until nodes
+//! have left, or until a node may stop.
 
 use std::io::IsTerminal;
 use std::path::Path;
@@ -9,7 +10,8 @@ use clap::Args;
 use indicatif::{ProgressBar, ProgressStyle};
 use serde_json::{Value, json};
 use torc_frontends::http::api::{
-    BucketGroupView, ClusterState, ClusterView, GroupState, HintsForView, NodeLiveness, NodeRow, NodeState, StatusView,
+    BucketGroupView, ClusterState, ClusterView, DataCentreView, GroupState, HintsForView, NodeLiveness, NodeRow,
+    NodeState, StatusView,
 };
 use torc_host::data_dir::departure::Departure;
 use torc_host::escaping::one_line;
@@ -96,7 +98,7 @@ pub(super) fn run(args: &WaitArgs, session: &mut Session) -> Result<(), Failure>
         let members = Members::of(session);
         let is_still =
             cluster.state == ClusterState::Settled || (cluster.state == ClusterState::Aborted && cluster.at_rest);
-        let left = (is_still || args.hints).then(|| left_at_nodes(cluster, &members, args));
+        let left = (is_still || args.hints).then(|| left_at_nodes(cluster, &members, args, started));
         if left.as_ref().is_some_and(|left| left.words.is_empty()) {
             drop(progress);
             let state = &cluster.state;
@@ -297,12 +299,14 @@ fn copies_left(cluster: &ClusterView) -> u64 {
     copies.sum()
 }
 
-/// Asks each member what keeps the cluster from being settled: its readiness, its Raft groups and its hints.
-fn left_at_nodes(cluster: &ClusterView, members: &Members, args: &WaitArgs) -> Left {
+/// Asks each member what keeps the cluster from being settled: its readiness, its Raft groups, its hints, and the
+/// data centres that lack its writes from before `started`.
+fn left_at_nodes(cluster: &ClusterView, members: &Members, args: &WaitArgs, started: Instant) -> Left {
     let mut left = Left::default();
     let mut unheard = None;
     for node in listed(cluster) {
         let name = &node.name;
+        let waited = started.elapsed();
         let status: StatusView = match members
             .ask(node, "/readyz")
             .and_then(|_| members.read(node, "/v1/status"))
@@ -327,6 +331,12 @@ fn left_at_nodes(cluster: &ClusterView, members: &Members, args: &WaitArgs) -> L
         for line in status.groups.iter().filter(|group| !is_settled(group)).map(group_line) {
             if !left.words.contains(&line) {
                 left.words.push(line);
+            }
+        }
+        for DataCentreView { dc, behind_ms } in &status.data_centres {
+            if !args.hints && Duration::from_millis(*behind_ms) > waited {
+                left.words
+                    .push(format!("{dc} is {} s behind {name}", behind_ms / 1_000));
             }
         }
         for HintsForView { replica, records, .. } in &status.hints.replicas {

@@ -85,6 +85,10 @@ fn summary(status: &StatusView) -> Vec<String> {
             format!("{} ranges differ from another replica's", status.dirty_ranges),
         ));
     }
+    for other in &status.data_centres {
+        let seconds = other.behind_ms as f64 / 1e3;
+        rows.push(("remote", format!("{} is {seconds:.1} s behind this node", other.dc)));
+    }
     if moves.to_take + moves.to_give > 0 {
         rows.push((
             "moves",

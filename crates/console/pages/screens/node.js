@@ -73,8 +73,16 @@ function serving({ store, queues, clock: { skew_ms } }) {
   );
 }
 
+/**
+ * @param {{dc: string, behind_ms: number}} other
+ * @returns {[string, string]}
+ */
+function behind({ dc, behind_ms }) {
+  return [`Data centre ${dc}`, behind_ms < 1000 ? "up to date" : `${duration(behind_ms / 1000)} behind`];
+}
+
 /** @param {Status} status */
-function background({ hints, anti_entropy, dirty_ranges, scrub, reaping, transfers }) {
+function background({ hints, anti_entropy, dirty_ranges, data_centres = [], scrub, reaping, transfers }) {
   const percent = (/** @type {number} */ share) => `${Math.floor(share * 100)} %`;
   const rebuilds = transfers
     .slice(0, 5)
@@ -90,6 +98,7 @@ function background({ hints, anti_entropy, dirty_ranges, scrub, reaping, transfe
         `${plural(anti_entropy.keys_repaired, "key")} repaired in ${plural(anti_entropy.exchanges, "comparison")}`,
       ],
       ["Known to differ", plural(dirty_ranges, "range")],
+      ...data_centres.map(behind),
       ["Rebuilding", rebuilds.length > 0 ? rebuilds : "nothing"],
       ["Scrub", scrub.running ? meter(scrub.share_done, percent(scrub.share_done)) : lastScrub],
       ["Tombstones", `${count(reaping.waiting)} waiting, ${count(reaping.reaped)} collected`],

@@ -6,7 +6,7 @@ import { table } from "../parts/table.js";
 import { badge, card, commands, field, heading, loaded, meter, muted, nodeLink, nodeName } from "../parts/widgets.js";
 import { parameter } from "../place.js";
 import { poll } from "../poll.js";
-import { count, plural, size } from "../text.js";
+import { count, duration, plural, size } from "../text.js";
 import { node, placeOf } from "./node.js";
 
 /** @import { Child } from "../dom.js" */
@@ -122,11 +122,13 @@ function told(view) {
 }
 
 /** @param {Status} status */
-function repair({ transfers, dirty_ranges }) {
+function repair({ transfers, dirty_ranges, data_centres = [] }) {
   if (transfers.length > 0) {
     const done = transfers.reduce((total, { share_done }) => total + share_done, 0) / transfers.length;
     return meter(done, "rebuilding", "info");
   }
+  const behind = data_centres.filter(({ behind_ms }) => behind_ms >= 2000);
+  if (behind.length > 0) return behind.map((it) => `${it.dc} is ${duration(it.behind_ms / 1000)} behind`).join(", ");
   return dirty_ranges > 0 ? `${plural(dirty_ranges, "range")} to repair` : muted("none due");
 }
 

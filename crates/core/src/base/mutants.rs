@@ -167,6 +167,18 @@ torc_txn::planted_bugs! {
     RelayRenewsTokens: Scenario("relays::a_write_reaches_its_relay_minutes_late"),
     /// Replicas that never acknowledge a relayed write are not noted as having missed it.
     UnrelayedWritesUnnoted: Scenario("relays::a_write_is_lost_on_its_way_to_the_relay"),
+    /// The clocks of another data centre decide whether this node's is healthy.
+    RemoteClocksJudge: Scenario("data_centres::each_site_has_its_own_clock"),
+    /// A put with local quorums fails if another data centre is slow to look up its request id.
+    LookupWaitsForRemote: Scenario("data_centres::a_link_is_too_narrow_for_the_writes"),
+    /// A data centre counts as up to date once the comparison with it has begun.
+    CaughtUpBeforeRepair: Scenario("data_centres::a_site_catches_up_over_a_narrow_link"),
+    /// A node that restarts takes the other data centres for up to date.
+    LagForgottenAtRestart: Scenario("data_centres::a_node_restarts_during_a_cut"),
+    /// A rebuild under a local write quorum waits for the replicas of other data centres.
+    RebuildWaitsForRemote: Scenario("data_centres::a_disk_is_lost_while_a_far_node_is_down"),
+    /// A rebuild under a local write quorum ends with one local copy.
+    RebuildFromOneLocalCopy: Scenario("data_centres::a_disk_is_lost_while_a_far_node_is_down"),
     /// A late primary replica steps aside while its updates are under way.
     AsideWithoutDrain: Scenario("late_primaries::a_primary_steps_aside_during_an_update"),
     /// A primary replica that returns runs updates before its successor has handed them back.

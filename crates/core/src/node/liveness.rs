@@ -42,7 +42,7 @@ impl Node {
             self.site.step_aside.on_disconnected(node, self.site.now.time);
             self.anti_entropy.on_peer_down(node, &mut self.site);
             self.hints.on_peer_down(node, &mut self.site);
-            self.rebuild.on_peer_down(node);
+            self.rebuild.on_peer_down(node, &mut self.site);
             self.tombstone_gc.on_peer_down(node, &mut self.site);
             self.group.on_broken(node, &mut self.site);
             self.consistent.on_broken(node, &mut self.site);

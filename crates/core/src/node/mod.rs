@@ -206,6 +206,7 @@ impl Node {
         node.site.judge_clock();
         node.site.trees.follow(id, node.site.routing.ring());
         node.site.trees.restore(&boot.trees);
+        node.site.doubt_remote_replicas();
         node.take_stock(&boot);
         std::mem::swap(out, &mut node.site.out);
         node

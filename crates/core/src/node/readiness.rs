@@ -19,7 +19,7 @@ impl Node {
         if !self.site.is_clock_healthy() {
             return Err(format!(
                 "the clock is {} ms off its peers'",
-                self.site.peers.clock_skew_ms(self.site.now)
+                self.site.peers.skews_of_judges(self.site.now).median_ms()
             ));
         }
         if self.boots.is_waiting(&self.site) {

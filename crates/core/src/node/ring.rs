@@ -43,6 +43,7 @@ impl Node {
         self.follow_places(&before);
         self.consistent.follow_ring(&mut self.site);
         self.anti_entropy.on_ring(&mut self.site);
+        self.site.follow_ring_with_lag(&before);
         self.hints.on_ring(&self.site);
         self.site.damage.on_ring();
         self.quarantine.on_ring(&before, &self.site);
@@ -79,6 +80,8 @@ impl Node {
         let now = self.site.now.time;
         self.moves.greeted_in.retain(|node, _| !is_removed(node));
         self.site.peers.set_peers(&peers);
+        let routing = &self.site.routing;
+        (self.site.peers).set_data_centres(routing.own_dc(), |node| routing.dc_of(node));
         self.site.circuits.set_peers(&peers, now);
         self.gossip.set_members(peers.into_iter(), now);
     }

@@ -312,6 +312,12 @@ impl Node {
         self.boots.incarnation()
     }
 
+    /// For each other data centre, the age in milliseconds of the oldest write here that it may lack.
+    #[must_use]
+    pub fn data_centres_behind(&self) -> std::collections::BTreeMap<std::sync::Arc<str>, u64> {
+        self.site.data_centres_behind()
+    }
+
     /// How far this node's clock is off the median of all, in milliseconds.
     #[must_use]
     pub fn clock_skew_ms(&self) -> i64 {

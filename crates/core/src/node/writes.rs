@@ -14,7 +14,7 @@ use crate::site::event::Event;
 impl Node {
     pub(super) fn on_write_reply(&mut self, from: NodeId, reply: WriteReply) {
         if matches!(reply.result, WriteResult::Done { .. }) {
-            self.site.relayed_writes.on_acknowledged(from, reply.op, reply.attempt);
+            self.site.remote_writes.on_acknowledged(from, reply.op, reply.attempt);
         }
         if !self.hints.on_reply(from, &reply, &mut self.site) {
             self.site

@@ -45,13 +45,17 @@ impl Site {
     /// Compares the clock with those of the peers; a node with an unhealthy one gives writes no versions and lets
     /// nothing expire.
     pub(crate) fn judge_clock(&mut self) {
-        let is_healthy = self.peers.is_clock_healthy(self.now);
-        if self.clock_healthy && !is_healthy {
-            let ms = self.peers.clock_skew_ms(self.now);
+        self.peers.choose_judges(self.now);
+        let judges = self.peers.skews_of_judges(self.now);
+        if self.clock_healthy && !judges.is_healthy() {
+            let ms = judges.median_ms();
             self.notice(Notice::ClockSkew { ms });
         }
-        self.clock_healthy = is_healthy;
-        self.clock_error_ms = self.peers.clock_error_ms(self.now);
+        self.clock_healthy = judges.is_healthy();
+        self.clock_error_ms = judges.error_ms();
+        let all = self.peers.skews_of_all(self.now);
+        self.clock_agrees_with_all = all.is_healthy();
+        self.cluster_clock_error_ms = all.error_ms();
         let reached = self.peers.majority_hlc(self.clock.reported());
         self.clock.follow_majority(self.now.wall, reached);
     }
@@ -104,6 +108,28 @@ impl Site {
     #[must_use]
     pub fn agreed_wall(&self) -> Wall {
         Wall(self.now.wall.0.saturating_add_signed(-self.clock_error_ms))
+    }
+
+    /// As [`Self::expiry_wall`], for what is removed for good: the other data centres must agree with the clock too.
+    #[must_use]
+    pub(crate) fn collection_wall(&self) -> Wall {
+        if self.clock_agrees_with_all {
+            self.expiry_wall()
+        } else {
+            Wall(0)
+        }
+    }
+
+    /// True if this node's clock is near the median of all data centres' clocks.
+    #[must_use]
+    pub(crate) fn clock_agrees_with_all(&self) -> bool {
+        self.clock_agrees_with_all
+    }
+
+    /// As [`Self::agreed_wall`], by the clocks of all data centres. A Raft group has one time, wherever it is led.
+    #[must_use]
+    pub(crate) fn cluster_wall(&self) -> Wall {
+        Wall(self.now.wall.0.saturating_add_signed(-self.cluster_clock_error_ms))
     }
 
     /// Takes note of a clock reading from another node.

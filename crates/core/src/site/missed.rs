@@ -59,6 +59,7 @@ impl Site {
     /// Notes that another replica has missed a write of this weight, if the local replica can send it the record.
     pub(crate) fn record_missed(&mut self, replica: NodeId, key: &RecordKey, weight: usize) {
         let place = self.routing.place_of(key);
+        self.record_lag(replica, place, self.now.time);
         // A partition's head (the record of its last FLUSHDB) is left out, since reading it reads the whole partition.
         let can_send = !key.is_partition_head() && self.routing.is_replica(self.id, place);
         if replica != self.id && can_send && !active(Mutant::MissedWritesUnnoted) {

@@ -35,7 +35,8 @@ pub(crate) mod open_commit;
 pub(crate) mod peers;
 mod programs;
 pub(crate) mod recent_writes;
-mod relayed_writes;
+mod remote_lag;
+pub(crate) mod remote_writes;
 mod replica_requests;
 pub(crate) mod replica_states;
 pub(crate) mod silence;
@@ -90,7 +91,8 @@ use crate::site::missed::MissedWrites;
 use crate::site::open_commit::{COMMIT_WRITES_MAX, OpenCommit};
 use crate::site::peers::Peers;
 use crate::site::recent_writes::RecentWrites;
-use crate::site::relayed_writes::RelayedWrites;
+use crate::site::remote_lag::RemoteLag;
+use crate::site::remote_writes::RemoteWrites;
 use crate::site::replica_states::ReplicaStates;
 use crate::site::stats::Stats;
 use crate::site::step_aside::StepAside;
@@ -159,7 +161,8 @@ pub struct Site {
     pub dirty: Vec<(PartitionId, BucketId, NodeId)>,
     /// The writes that other replicas have missed.
     pub missed: MissedWrites,
-    pub(crate) relayed_writes: RelayedWrites,
+    pub(crate) remote_writes: RemoteWrites,
+    pub(crate) remote_lag: RemoteLag,
     pub stats: Stats,
     /// The locks that serialize the updates of each key.
     pub locks: KeyLocks,
@@ -219,6 +222,8 @@ pub struct Site {
     pub is_unsettled: bool,
     clock_healthy: bool,
     clock_error_ms: i64,
+    clock_agrees_with_all: bool,
+    cluster_clock_error_ms: i64,
     /// When the wall clock last jumped.
     jumped_at: Option<Time>,
     /// The nodes that have last reported a lack of disk space, this one included.
@@ -261,7 +266,8 @@ impl Site {
             trees,
             dirty: Vec::new(),
             missed: MissedWrites::default(),
-            relayed_writes: RelayedWrites::default(),
+            remote_writes: RemoteWrites::default(),
+            remote_lag: RemoteLag::default(),
             stats: Stats::default(),
             locks: KeyLocks::default(),
             handovers: Handovers::default(),
@@ -298,6 +304,8 @@ impl Site {
             is_unsettled: false,
             clock_healthy: true,
             clock_error_ms: 0,
+            clock_agrees_with_all: true,
+            cluster_clock_error_ms: 0,
             jumped_at: None,
             full_disks: BTreeSet::new(),
             attempts: 0,
@@ -344,7 +352,7 @@ impl Site {
         self.circuits.on_tick(self.now.time);
         self.collected.advance(self.now.time);
         self.read_batches.forget_lost(self.now.time);
-        self.note_unrelayed_writes();
+        self.note_overdue_remote_writes();
         self.judge_clock();
         self.save_high_water_mark_if_lagging();
     }

@@ -183,7 +183,7 @@ impl Site {
     /// Closes, settles and forgets windows. Runs every half second.
     pub(crate) fn age_writes(&mut self, last_commit: CommitId, is_answered_up_to: impl Fn(CommitId) -> bool) {
         let now = self.now.time;
-        let wall = self.expiry_wall();
+        let wall = self.collection_wall();
         let grace_ms = self.heeded_grace_ms();
         let recent = &mut self.recent_writes;
         let is_settled = recent.closed.back().is_none_or(|window| window.settled.is_some());
@@ -214,7 +214,7 @@ impl Site {
             return None;
         }
         // The clock may have been set back since, and what had expired may live again.
-        let set_back = Wall(self.expiry_wall().0.saturating_sub(self.heeded_grace_ms()));
+        let set_back = Wall(self.collection_wall().0.saturating_sub(self.heeded_grace_ms()));
         let mut age = Age {
             below: Hlc(u64::MAX),
             wall: horizon.wall.min(set_back),

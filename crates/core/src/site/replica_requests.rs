@@ -103,7 +103,7 @@ impl Site {
         space: Space,
     ) {
         let attempt = self.of_write(attempt, &records);
-        self.relayed_writes.on_sent(attempt, receivers, &records, self.now.time);
+        self.remote_writes.on_sent(attempt, receivers, &records, self.now.time);
         let write = WriteRecords {
             op: Some(attempt.op),
             attempt: attempt.number,

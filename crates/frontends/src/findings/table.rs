@@ -75,6 +75,15 @@ table! {
         alert "TorcRequestIdsRefused" after "1m":
         "the node refuses writes with a request id in available buckets, since it can't tell whose clock is right",
         "Set the clocks of all nodes right, or bring back the nodes that are down.";
+    DATA_CENTRE_BEHIND = "data_centre_behind", Warning, Node, "operations/data-centres.md#how-far-a-site-is-behind",
+        alert "TorcDataCentreBehind" after "5m":
+        "another data centre may lack writes of this node that are over a minute old",
+        "Repair or widen the link, and see that anti-entropy is not paused. Until it has caught up, don't switch this \
+         data centre off.";
+    LOCAL_QUORUM_FRAGILE = "local_quorum_fragile", Warning, Cluster, "operations/data-centres.md#place-the-buckets",
+        alert "TorcLocalQuorumFragile" after "1h":
+        "a bucket's local quorum needs all its replicas in a data centre, so one dead node fails requests",
+        "Give it three copies in each data centre that uses it: `torc bucket set BUCKET --placement DC=3,...`.";
     NO_MAJORITY = "no_majority", Warning, Node, "operations/recovery.md#rescue-the-cluster-group",
         alert "TorcGroupWithoutMajority" after "5m":
         "the node reaches no majority of the cluster group, so members, buckets and users can't change",
@@ -305,6 +314,10 @@ table! {
         "the last good backup may not restore: it is gone from the target, a file is corrupt, or the key is another",
         "See that the target is mounted, and that all nodes have the right one and all keys. Then run \
          `torc backup now`.";
+    BACKUP_PARTIAL = "backup_partial", Warning, Cluster, "operations/data-centres.md#backups",
+        alert "TorcBackupPartial" after "5m":
+        "the last good backup was read in one data centre alone, and may lack the writes of the others",
+        "Once the other data centres are back or removed, run `torc backup now`. Until then no old backup is deleted.";
     BACKUP_UNDELETED = "backup_undeleted", Warning, Cluster, "operations/backup.md#keeping-backups",
         alert "TorcBackupUndeleted" after "1h":
         "old backups, or the files of a failed one, can't be deleted, so the target fills up",

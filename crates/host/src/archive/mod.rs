@@ -212,5 +212,6 @@ pub fn content(manifest: &Manifest) -> BackupContent {
         encrypted: manifest.key.is_some(),
         buckets,
         missing: manifest.missing.clone(),
+        partial: manifest.partial.clone(),
     }
 }

@@ -3,13 +3,15 @@
 //!
 //! A call *sees* one that was acknowledged before it began, if both are strict, their quorums overlap, and no copy of
 //! the key was lost since.
-//! - A reset *must* have taken an addition if it saw it, or if replicas have stored a write that replaces it by its
-//!   timestamp.
-//! - A reset that goes by time *may* have taken an addition only if the addition did not see it, and if some reset's
-//!   timestamp is at or above the addition's. An increment has the timestamp of its share.
-//! - With observed removes, a `DEL` or `HDEL` may have taken an increment only if that was sent before the reset ended,
-//!   and if a store has held it as taken. So may the `DEL` of a hash have taken a field. An expiry may have taken only
-//!   what was sent before its time, and not under a renewal.
+
+// The rules:
+// - A reset *must* have taken an addition if it saw it, or if replicas have stored a write that replaces it by its
+//   timestamp.
+// - A reset that goes by time *may* have taken an addition only if the addition did not see it, and if some reset's
+//   timestamp is at or above the addition's. An increment has the timestamp of its share.
+// - With observed removes, a `DEL` or `HDEL` may have taken an increment only if that was sent before the reset ended,
+//   and if a store has held it as taken. So may the `DEL` of a hash have taken a field. An expiry may have taken only
+//   what was sent before its time, and not under a renewal.
 
 use torc_core::base::time::{Hlc, Wall};
 use torc_core::model::keyspace::KeyKind;
@@ -163,8 +165,11 @@ impl<'a> KeyChecker<'a> {
         let is_writer_taken = |(node, clock)| self.key.taken.get(&node).is_some_and(|taken| clock <= *taken);
         let is_held_as_taken = addition.is_step_taken || addition.written.is_none_or(is_writer_taken);
         let may_take = |reset: &Call| {
+            let may_have_seen = reset.fate != WriteFate::Acknowledged || added.sent_us <= reset.ended_us;
             if let Some(at) = reset.act.expiry() {
-                return !self.has_passed(at, added.sent_us)
+                // An `EXPIRE` that runs after its time is a `DEL`.
+                let may_delete = matches!(reset.act, Act::Expire(_)) && may_have_seen && is_held_as_taken;
+                return (may_delete || !self.has_passed(at, added.sent_us))
                     && !self.is_renewed(at, reset, added)
                     && self.may_run_out(at, reset, read);
             }
@@ -175,9 +180,7 @@ impl<'a> KeyChecker<'a> {
                 Act::Remove if reset.cell.is_some() && !matches!(added.act, Act::Increment(_)) => {
                     is_at_most(own.reset_at)
                 }
-                Act::Remove => {
-                    is_held_as_taken && (reset.fate != WriteFate::Acknowledged || added.sent_us <= reset.ended_us)
-                }
+                Act::Remove => is_held_as_taken && may_have_seen,
                 _ => is_at_most(own.floor.max(self.key.floor)),
             }
         };
@@ -249,7 +252,8 @@ impl<'a> KeyChecker<'a> {
                 Act::Expire(_) | Act::Persist | Act::Import(_) => {
                     self.sees(other, expire) && self.has_passed(at, other.sent_us)
                 }
-                // The next write after a `DEL` that has missed the `EXPIRE` has no expiry, nor have its node's earlier ones.
+                // The next write after a `DEL` that has missed the `EXPIRE` has no expiry, nor have its node's
+                // earlier ones.
                 Act::Remove if self.has_observed && (other.cell.is_none() || self.key.kind == KeyKind::String) => {
                     self.sees(other, expire)
                 }

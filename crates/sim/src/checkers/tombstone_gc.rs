@@ -109,7 +109,11 @@ fn is_restored_at_former_fallback(host: usize, name: &RecordKey, world: &World) 
 fn has_live_write(name: &RecordKey, record: &LwwRecord, cleared_at: Hlc, world: &World) -> bool {
     let head = name.with_sort_key(&[]);
     let heads = (0..world.hosts.len()).filter_map(|host| world.current(host, &head)?.as_lww());
-    let heads = Vec::from_iter(heads.filter(|_| name.is_field()));
+    let heads = if name.is_field() {
+        Vec::from_iter(heads)
+    } else {
+        Vec::new()
+    };
     let latest = Wall(EPOCH_MS + world.now_us / 1_000 + SKEW_MS_MAX);
     let shows_by_time = |clock: Hlc| {
         let hides = |head: &&LwwRecord| clock <= head.cleared_at || !lasts(head.expires_at(), world.now_us);

@@ -288,7 +288,11 @@ impl Fixture {
     }
 
     pub(crate) fn name(&self) -> RecordKey {
-        RecordKey::new(self.bucket, placement_hash(BUCKET, KEY), KEY, b"")
+        self.name_of(KEY)
+    }
+
+    pub(crate) fn name_of(&self, key: &[u8]) -> RecordKey {
+        RecordKey::new(self.bucket, placement_hash(BUCKET, key), key, b"")
     }
 
     /// True if the host has a record of the key, be it a value or a tombstone.

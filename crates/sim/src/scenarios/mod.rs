@@ -13,6 +13,7 @@ mod clock_ties;
 mod copies;
 mod counters;
 mod damage;
+mod data_centres;
 mod fences;
 mod field_counts;
 mod fixture;
@@ -117,6 +118,11 @@ const SCENARIOS: &[(&str, Scenario)] = named![
     counters::an_expire_comes_after_a_deletion,
     counters::the_owner_of_a_share_misses_its_fold,
     counters::two_replicas_start_a_counter_again,
+    data_centres::a_disk_is_lost_while_a_far_node_is_down,
+    data_centres::a_link_is_too_narrow_for_the_writes,
+    data_centres::a_node_restarts_during_a_cut,
+    data_centres::a_site_catches_up_over_a_narrow_link,
+    data_centres::each_site_has_its_own_clock,
     damage::a_damaged_file_ends_with_the_record,
     damage::a_hint_meets_the_only_copy,
     damage::the_clock_is_set_back_after_a_scrub,

@@ -200,7 +200,7 @@ impl Story {
     /// - `A` or `B`, and a command: that replica runs it alone, unless the story has said `heal`.
     /// - `sync`: both get all records. `send`: both get the head, or the field that is named, and nothing else.
     /// - `=`: after a `sync`, the key shows what follows.
-    /// - `wait` and a number of seconds; `restart` of `A`; `export`; `import`; `import backwards`, one record at a time.
+    /// - `wait` and a number of seconds; `restart` of `A`; `export`; `import`; `import backwards`, record by record.
     #[track_caller]
     fn play(&mut self, story: &str) {
         let mut is_healed = false;
@@ -297,7 +297,8 @@ impl Story {
             panic!("the bucket can't be exported")
         };
         for item in page.items {
-            let (key, sort) = (item.key, item.sort);
+            let key = item.key;
+            let sort = item.sort;
             let record = item.record.expect("an export has records").as_ref().clone();
             self.exported.push((Target { bucket, key, sort }, record));
         }

@@ -259,7 +259,7 @@ impl MergingClients {
         let whole = (kind == KeyKind::String).then_some(cell);
         let is_reset = matches!(usage, Usage::Reset | Usage::ResetAndExpiring | Usage::Retyped);
         let expires = !matches!(usage, Usage::Added | Usage::Reset);
-        let usage = Some(usage).filter(|_| world.setup.observes_throughout());
+        let usage = world.setup.observes_throughout().then_some(usage);
         let has_flushes = world.setup.merging.is_some_and(|plan| plan.has_flushes);
         let soon = Wall(EPOCH_MS + world.now_us / 1_000 + self.rng.log_between(200, 15_000));
         let (act, cell) = match (self.rng.below(100), kind) {

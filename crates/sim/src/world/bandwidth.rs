@@ -8,6 +8,7 @@ use torc_core::protocol::message::Envelope;
 use torc_core::protocol::wire::encode_frame;
 
 use crate::world::World;
+use crate::world::data_centres::dc_of;
 use crate::world::events::Event;
 use crate::world::sending::Parcel;
 
@@ -19,6 +20,8 @@ pub(crate) struct Bandwidth {
     busy_until_us: BTreeMap<(usize, usize), u64>,
     /// The bytes that were sent on all links together.
     pub sent_bytes: u64,
+    /// Only the links between data centres are slow.
+    is_remote_only: bool,
 }
 
 impl Bandwidth {
@@ -27,11 +30,24 @@ impl Bandwidth {
             bytes_per_ms,
             busy_until_us: BTreeMap::new(),
             sent_bytes: 0,
+            is_remote_only: false,
+        }
+    }
+
+    pub(crate) fn between_data_centres(bytes_per_ms: u64) -> Self {
+        Self {
+            is_remote_only: true,
+            ..Self::new(bytes_per_ms)
         }
     }
 }
 
 impl World {
+    pub(super) fn is_slow(&self, from: usize, to: usize) -> bool {
+        let is_remote = || dc_of(from, self.setup.dcs) != dc_of(to, self.setup.dcs);
+        (self.network.bandwidth.as_ref()).is_some_and(|bandwidth| !bandwidth.is_remote_only || is_remote())
+    }
+
     /// Queues a message on its link. As in a real node, the receiver hears of the bytes while they arrive.
     pub(super) fn send_slowly(&mut self, from: usize, to: usize, envelope: Box<Envelope>) {
         const INTERVAL_US: u64 = ARRIVING_MS * 1_000;

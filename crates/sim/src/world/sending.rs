@@ -64,7 +64,7 @@ impl World {
             if is_of_bucket {
                 self.note_hold_up(from, to, arrivals.clone().min());
             }
-            if self.network.bandwidth.is_some() && arrivals.len() > 0 {
+            if self.is_slow(from, to) && arrivals.len() > 0 {
                 self.send_slowly(from, to, parcel.open());
                 continue;
             }

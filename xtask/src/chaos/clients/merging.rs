@@ -15,7 +15,7 @@ use crate::base::retry::retry_for;
 use crate::chaos::nodes::cluster::Cluster;
 use crate::chaos::nodes::connection::{Connection, REFUSALS};
 
-const BUCKET: &str = "merging";
+pub const BUCKET: &str = "merging";
 const CLIENTS: u64 = 3;
 /// Half of the increments go to so many keys of each kind, at which clients meet.
 const HOT_KEYS: u64 = 2;
@@ -71,12 +71,24 @@ enum Outcome {
 impl<'a> Merging<'a> {
     /// Creates the bucket.
     pub fn new(cluster: &'a Cluster) -> anyhow::Result<Self> {
+        Self::with_settings(cluster, &json!({"conflict": "merge"}))
+    }
+
+    pub fn with_settings(cluster: &'a Cluster, settings: &Value) -> anyhow::Result<Self> {
         let path = format!("/v1/buckets/{BUCKET}");
-        let settings = json!({"conflict": "merge"});
-        cluster.order("PUT", &path, Some(&settings))?;
+        cluster.order("PUT", &path, Some(settings))?;
         cluster.await_rest()?;
         let sent = Mutex::default();
         Ok(Self { cluster, sent })
+    }
+
+    pub fn is_unused(&self) -> bool {
+        self.sent.lock().expect("no holder panics").counts.is_empty()
+    }
+
+    /// How many commands have failed so far.
+    pub fn failed(&self) -> u64 {
+        self.sent.lock().expect("no holder panics").failed
     }
 
     pub fn work(&self, seed: u64, is_over: &AtomicBool) {
@@ -90,7 +102,9 @@ impl<'a> Merging<'a> {
     fn run_client(&self, client: u64, seed: u64, is_over: &AtomicBool) {
         let mut draw = Draw::new(seed, u64::MAX / 4 - client);
         let mut kept = None;
-        for turn in (0..).take_while(|_| !is_over.load(Relaxed)) {
+        // A later call of `work` must not add a member again.
+        let first_turn = self.cluster.now_us();
+        for turn in (first_turn..).take_while(|_| !is_over.load(Relaxed)) {
             std::thread::sleep(PAUSE);
             let open = || Connection::open_in(draw.one_of(&self.cluster.members()), BUCKET).ok();
             let Some(mut connection) = kept.take().or_else(open) else {

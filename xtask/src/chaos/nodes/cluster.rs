@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, ensure};
 use serde_json::Value;
 use torc_testkit::client::Client;
+use torc_testkit::wan::Wan;
 
 use super::access::Access;
 use super::node::{Node, Standing};
@@ -71,6 +72,37 @@ impl Cluster {
         }
         cluster.await_rest()?;
         Ok(cluster)
+    }
+
+    /// Founds a cluster of three nodes in each of two data centres, and returns the link between those too.
+    pub fn start_with_link(program: &Path, dir: &Path, partitions: u32) -> anyhow::Result<(Self, Wan)> {
+        let base = server::free_base_port()?;
+        let base_ports = Vec::from_iter((0..6).map(|number| base + 10 * number));
+        let wan = Wan::start(base_ports.clone(), Duration::from_millis(80))?;
+        let access = Arc::default();
+        let node = |(at, base_port)| {
+            let name = format!("n{}", at + 1);
+            let mut node = Node::new(
+                name,
+                wan.data_centre(at).into(),
+                base_port,
+                partitions,
+                program,
+                dir,
+                &access,
+            );
+            node.relayed = Some(wan.settings(at));
+            node
+        };
+        let cluster = Self {
+            nodes: base_ports.into_iter().enumerate().map(node).collect(),
+            access,
+            started: Instant::now(),
+            diary: Mutex::default(),
+        };
+        cluster.add(&[1; 6])?;
+        cluster.await_rest()?;
+        Ok((cluster, wan))
     }
 
     /// The seconds since the cluster's start.

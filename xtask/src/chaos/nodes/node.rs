@@ -40,6 +40,8 @@ pub struct Node {
     pub dc: String,
     /// The name of the node's machine: the node's own name, unless it shares one.
     pub machine: String,
+    /// The settings `dc`, `advertise` and `join` of a node that is reached through a relay.
+    pub relayed: Option<String>,
     /// A bit was flipped in its directory.
     pub is_damaged: AtomicBool,
     /// Further settings, appended to the node's configuration.
@@ -75,6 +77,7 @@ impl Node {
             plain: node::Node::new(&name, base_port, dir),
             machine: name,
             dc,
+            relayed: None,
             is_damaged: AtomicBool::new(false),
             settings: Mutex::default(),
             access: Arc::clone(access),
@@ -113,8 +116,9 @@ impl Node {
             true => String::new(),
             false => format!("machine = {:?}\n", self.machine),
         };
+        let place = (self.relayed.clone()).unwrap_or_else(|| format!("join = {join:?}\ndc = {dc:?}\n"));
         let more = format!(
-            "join = {join:?}\ndc = {dc:?}\n{machine}capacity = {capacity}\npartitions = {partitions}\n\
+            "{place}{machine}capacity = {capacity}\npartitions = {partitions}\n\
              allow_faults = true\nmemory_max = \"{MEMORY_MAX_MIB}MiB\"\n{settings}"
         );
         self.write_config(&more)

@@ -7,6 +7,7 @@ pub mod mixed;
 pub mod rotation;
 pub mod rounds;
 pub mod securing;
+pub mod sites;
 pub mod stages;
 pub mod upgrade;
 pub mod wave;

@@ -69,6 +69,8 @@ pub(super) struct Descent {
     pub(super) differing: Vec<PartitionId>,
     /// Partitions of which the peer has no tree yet.
     pub(super) uncounted: Vec<PartitionId>,
+    /// Differing partitions of which a part was not compared.
+    pub(super) skipped: Vec<PartitionId>,
 }
 
 impl Descent {
@@ -85,6 +87,7 @@ impl Descent {
             equal: Vec::new(),
             differing: Vec::new(),
             uncounted: Vec::new(),
+            skipped: Vec::new(),
         }
     }
 
@@ -140,6 +143,7 @@ impl Descent {
         let with_digest = |number| Some((number, own_digest(group, level, number, site)?));
         let digests: Vec<(u16, u128)> = numbers.into_iter().filter_map(with_digest).collect();
         if digests.is_empty() {
+            self.skip(&question);
             return false;
         }
         flow.spend(digests.len() * DIGEST_BYTES, site);
@@ -160,6 +164,12 @@ impl Descent {
         true
     }
 
+    fn skip(&mut self, question: &Question) {
+        if let Question::Blocks(partition) | Question::Leaves(partition) = question {
+            self.skipped.push(*partition);
+        }
+    }
+
     /// The peer says what differs. True if that ends the comparison of roots.
     pub(super) fn on_differing(
         &mut self,
@@ -172,6 +182,9 @@ impl Descent {
         let Some(asked) = self.asked.take_if(|asked| asked.op == op) else {
             return false;
         };
+        if !uncounted.is_empty() {
+            self.skip(&asked.question);
+        }
         numbers.sort_unstable();
         let differs = |number: &u16| numbers.binary_search(number).is_ok();
         let (differing, others): (Vec<u16>, Vec<u16>) = asked.numbers.into_iter().partition(differs);

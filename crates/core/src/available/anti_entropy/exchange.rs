@@ -12,12 +12,14 @@ use crate::available::anti_entropy::flow::{Flow, WINDOW_MAX};
 use crate::available::anti_entropy::listing::{Answered, Listing};
 use crate::available::anti_entropy::replay::{self, Replay};
 use crate::base::id::{NodeId, OpId, PartitionId, Token};
+use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
 use crate::model::storage::ScanPage;
 use crate::protocol::anti_entropy::TreeSet;
 use crate::protocol::message::WriteResult;
 use crate::site::Site;
 use crate::site::event::Event;
+use crate::site::merkle::trees::TreeId;
 
 #[derive(Debug)]
 pub(super) struct Exchange {
@@ -76,6 +78,19 @@ impl Exchange {
         self.may_advance || self.pages() > 0 || self.descent.is_waiting()
     }
 
+    /// Call this once everything is done: the peer now has what the differing partitions held at the beginning.
+    pub(super) fn record_caught_up(&self, site: &mut Site) {
+        let is_repaired = |partition: &&PartitionId| !self.flow.has_gaps && !self.descent.skipped.contains(partition);
+        for &partition in self.descent.differing.iter().filter(is_repaired) {
+            self.record_compared(partition, site);
+        }
+    }
+
+    fn record_compared(&self, partition: PartitionId, site: &mut Site) {
+        let group = self.group;
+        (site.remote_lag).on_compared(TreeId { partition, group }, self.flow.peer, self.flow.began_at);
+    }
+
     /// How many records the listings have yet to repair, if the remaining partitions are like those so far.
     pub(super) fn records_left(&self) -> usize {
         let left = self.descent.partitions_left();
@@ -125,6 +140,10 @@ impl Exchange {
         }
         for &partition in &self.descent.equal {
             replay::forget(self.flow.peer, partition, self.group, site);
+            self.record_compared(partition, site);
+        }
+        if active(Mutant::CaughtUpBeforeRepair) {
+            self.record_caught_up(site);
         }
         // Missed writes are also replayed where the peer has no tree yet, so after a crash it gets them before its
         // trees are rebuilt.

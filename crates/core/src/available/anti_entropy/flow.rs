@@ -40,6 +40,9 @@ pub(super) struct Flow {
     pub(super) window: usize,
     /// Some repair has become durable.
     pub(super) has_repaired: bool,
+    /// A page could not be read, or came too late.
+    pub(super) has_gaps: bool,
+    pub(super) began_at: Time,
     /// The id just before this exchange's first request or write, and its last id.
     first_op: OpId,
     op: OpId,
@@ -55,6 +58,8 @@ impl Flow {
             rests_until: now,
             window: 1,
             has_repaired: false,
+            has_gaps: false,
+            began_at: now,
             first_op: op,
             op,
             writes: BTreeMap::new(),

@@ -128,6 +128,7 @@ impl Listing {
     /// This node's own records have been read; `None`: they could not be.
     pub(super) fn on_page(&mut self, own: Option<ScanPage>, flow: &mut Flow, site: &mut Site) {
         let (Some(mut page), Some(own)) = (self.page.take(), own) else {
+            flow.has_gaps = true;
             self.is_explained = true;
             return;
         };
@@ -153,6 +154,7 @@ impl Listing {
     pub(super) fn on_records(&mut self, answer: Answered, flow: &mut Flow, site: &mut Site) -> usize {
         let Some(page) = self.page.take() else { return 0 };
         let Stage::Asked(_, own) = page.stage else { return 0 };
+        flow.has_gaps |= answer.failed || page.deadline <= site.now.time;
         if page.deadline <= site.now.time {
             self.is_explained = true;
             return 0;

@@ -235,6 +235,7 @@ impl AntiEntropy {
                     if exchange.advance(site) {
                         return;
                     }
+                    exchange.record_caught_up(site);
                     self.end(site);
                 }
                 None => {
@@ -373,7 +374,9 @@ impl AntiEntropy {
     }
 
     fn is_dirty(&self, id: TreeId, peer: NodeId, site: &Site) -> bool {
-        self.dirty.contains(&(id, peer)) || !replay::noted(peer, id.partition, id.group, site).is_empty()
+        self.dirty.contains(&(id, peer))
+            || site.remote_lag.is_behind(id, peer)
+            || !replay::noted(peer, id.partition, id.group, site).is_empty()
     }
 
     pub(crate) fn on_message(&mut self, from: NodeId, message: AntiEntropyMessage, site: &mut Site) {
@@ -405,6 +408,7 @@ impl AntiEntropy {
                     for partition in equal.into_iter().map(PartitionId) {
                         self.dirty.remove(&(TreeId { partition, group }, from));
                         replay::forget(from, partition, group, site);
+                        (site.remote_lag).on_compared(TreeId { partition, group }, from, site.now.time);
                     }
                 }
             }

@@ -199,7 +199,10 @@ impl Walking {
             KeysWant::Records(_) => self.give(name, name.sort_key_bytes(), shown, None),
             KeysWant::Whole(_) => {
                 // Return the head before the first field: only the head says what the hash has replaced.
-                if let Some(head) = self.head.as_ref().filter(|_| kind != KeyKind::String && is_first) {
+                if let Some(head) = &self.head
+                    && kind != KeyKind::String
+                    && is_first
+                {
                     let head = as_exported(&name.with_sort_key(&[]), head, None, cleared_at, wall);
                     self.give(name, Bytes::new(), shown, Some(head));
                 }

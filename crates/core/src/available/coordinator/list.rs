@@ -135,14 +135,14 @@ impl Listing {
         let cleared_at = merged.cleared_at(&self.plan.key);
         let head = self.head.as_deref().and_then(Record::as_lww);
         let answered = self.answered.unwrap_or_default();
-        let found = match record.as_lww().filter(|_| key.is_field()) {
-            Some(field) => {
+        let found = match record.as_lww() {
+            Some(field) if key.is_field() => {
                 let Some(shown) = shown_field(field, head, cleared_at, wall) else {
                     return;
                 };
                 found(Some(&Record::Lww(shown.into_owned())), cleared_at, wall, answered)
             }
-            None => found(Some(record), cleared_at, wall, answered),
+            _ => found(Some(record), cleared_at, wall, answered),
         };
         if found.siblings.is_empty() {
             return;

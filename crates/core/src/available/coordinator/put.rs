@@ -19,7 +19,8 @@ use crate::available::coordinator::view::Gathering;
 use crate::available::coordinator::write_round::{WriteRound, WriteState, cannot_stamp, ring_changed};
 use crate::available::eligibility::hand_over;
 use crate::base::id::NodeId;
-use crate::base::time::Hlc;
+use crate::base::mutants::{Mutant, active};
+use crate::base::time::{Hlc, Time};
 use crate::model::bucket::Conflict;
 use crate::model::causality::{ClientContext, Context, Payload, Record};
 use crate::model::command::{self, Command, PutAction, PutContext};
@@ -32,6 +33,9 @@ use crate::site::Site;
 use crate::site::change::{Change, PutKind, PutToStamp, Stamped};
 use crate::site::event::Event;
 use crate::site::local::RunsAt;
+
+/// A put with local quorums waits so long for other data centres to look up its request id, in milliseconds.
+const REMOTE_LOOKUP_MS_MAX: u64 = 500;
 
 /// A put reads only its own record.
 static NO_FIELDS: Want = Want::Fields(Vec::new());
@@ -47,6 +51,8 @@ pub(crate) struct Putting {
     floor: Hlc,
     round: WriteRound,
     stage: Stage,
+    /// From then on, the request id is looked up in this data centre alone.
+    local_lookup_from: Time,
 }
 
 #[derive(Debug)]
@@ -92,12 +98,21 @@ impl Putting {
             floor,
             round,
             stage: Stage::Writing,
+            local_lookup_from: Time::NEVER,
         });
+        if put.may_look_up_locally(site) {
+            let wait_ms = REMOTE_LOOKUP_MS_MAX.min(site.now.time.ms_until(meta.deadline) / 2);
+            put.local_lookup_from = site.now.time.plus_ms(wait_ms);
+            site.looks.insert(put.local_lookup_from, meta.id);
+        }
         Ok(put.begin(site).keep(put))
     }
 
     pub(crate) fn on(&mut self, event: Event, site: &mut Site) -> OperationProgress {
         match (&mut self.stage, event) {
+            (Stage::Reading(read), Event::Check) if site.now.time >= self.local_lookup_from && !read.r.is_local() => {
+                self.read(site)
+            }
             (Stage::Reading(gathering), event) => {
                 let state = gathering.on(event, &NO_FIELDS, site);
                 self.on_read(state, site)
@@ -123,6 +138,15 @@ impl Putting {
         } else {
             self.stamp(site)
         }
+    }
+
+    /// True if a slow link must not fail the put, although its request id may be known in another data centre.
+    fn may_look_up_locally(&self, site: &Site) -> bool {
+        let reads_locally = || (self.plan.read_size(&self.command.options, site)).is_ok_and(QuorumSize::is_local);
+        self.command.request.is_some()
+            && self.round.write.size.is_local()
+            && (!self.is_read_first() || reads_locally())
+            && !active(Mutant::LookupWaitsForRemote)
     }
 
     fn is_fallback(&self) -> bool {
@@ -173,6 +197,13 @@ impl Putting {
         let count_of = |size: QuorumSize| size.need_or_all(replicas, site.routing.own_dc()).count();
         // With a local quorum, an earlier attempt may have run in another data centre, and reached only one replica.
         let size = self.round.write.size;
+        if site.now.time >= self.local_lookup_from {
+            return if self.is_read_first() && count_of(r) > count_of(size) {
+                r
+            } else {
+                size
+            };
+        }
         let w = if size.is_local() { 1 } else { count_of(size) };
         let overlap = (replicas.len() as u8 + 1).saturating_sub(w).max(1);
         let reachable = replicas.iter().filter(|replica| site.is_reachable(replica.node));

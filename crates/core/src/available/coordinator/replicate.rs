@@ -128,6 +128,7 @@ impl Replication {
             StampedBy::Fallback(_) => None,
         };
         if !to.is_empty() {
+            site.watch_remote_writes(attempt, &to, &records);
             site.ask_merge(&to, Some(attempt), records.clone(), write.space);
         }
         let mut replication = Self {

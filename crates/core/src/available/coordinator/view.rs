@@ -131,7 +131,7 @@ pub(crate) fn outcome_of(command: &Command, agreed: &Agreed, wall: Wall) -> Opti
 pub(crate) struct Gathering {
     meta: Meta,
     plan: CheckedTarget,
-    r: QuorumSize,
+    pub r: QuorumSize,
     sources: Sources,
     /// What is known so far.
     pub gathered: Gathered,

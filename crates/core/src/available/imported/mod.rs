@@ -50,8 +50,9 @@ pub(crate) fn prepare(records: &mut Records, bucket: &Bucket, site: &Site) -> Ve
 /// Adds to the records of a restore the heads that put each field under its lifetime.
 pub(crate) fn add_writers(records: &mut Records, lifetimes: &[Lifetime]) {
     let of_field = |((key, record), lifetime): (&(RecordKey, Arc<Record>), &Lifetime)| {
-        let field = record.as_lww().filter(|_| key.is_field())?;
-        Some((key.with_sort_key(&[]), field.writers_under(*lifetime)))
+        let field = record.as_lww()?;
+        key.is_field()
+            .then(|| (key.with_sort_key(&[]), field.writers_under(*lifetime)))
     };
     let heads = Vec::from_iter(records.iter().zip(lifetimes).filter_map(of_field));
     heads

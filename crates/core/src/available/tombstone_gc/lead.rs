@@ -269,7 +269,7 @@ impl Lead {
     /// Asks all replicas to pin. If another batch has taken the generation, first asks again about hints.
     fn pin(&mut self, batch: &mut GcBatch, site: &Site, questions: &mut Questions) -> bool {
         // If the clock was set back since, what had expired may live again.
-        if !site.routing.is_in_time(batch.epoch, batch.place) || site.expiry_wall() < batch.found_at {
+        if !site.routing.is_in_time(batch.epoch, batch.place) || site.collection_wall() < batch.found_at {
             return false;
         }
         if site.generation(batch.place.0, batch.place.1).pinned >= batch.generation {

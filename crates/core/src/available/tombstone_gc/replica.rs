@@ -123,7 +123,7 @@ impl ReplicaSide {
         let StoreReply::Page(page) = reply else {
             return Ok(Some((asker, unable(op, place, site))));
         };
-        check.on_page(&page, copies, site.expiry_wall());
+        check.on_page(&page, copies, site.collection_wall());
         if check.range.is_some() {
             self.read(check, site);
             return Ok(None);

@@ -107,7 +107,7 @@ impl Scan {
             proves_age: proves_age(site),
             age: site.age_at(self.place),
             cleared: copies.cleared_at(&site.routing.partitions().head(self.place)),
-            wall: site.expiry_wall(),
+            wall: site.collection_wall(),
         };
         self.found_at = self.found_at.max(judge.wall);
         let mut finds = Finds::default();

@@ -49,7 +49,7 @@ impl Queue {
                 arrival: self.arrivals,
             },
             is_woken: false,
-            since_wall_ms: site.agreed_wall().0.saturating_sub(request.waited_ms),
+            since_wall_ms: site.cluster_wall().0.saturating_sub(request.waited_ms),
             blocking: if request.wait_ms > 0 {
                 Blocking::Yes
             } else {

@@ -282,7 +282,7 @@ impl Groups {
         let background = running.background.clone();
         let map = self.router.map(bucket);
         let held_before = running.task.held_bytes() as u64;
-        let reports = map.map(|map| running.task.advance(now.0 / 1_000, site.agreed_wall().0, map));
+        let reports = map.map(|map| running.task.advance(now.0 / 1_000, site.cluster_wall().0, map));
         let is_over = reports.is_none() || running.task.is_over();
         let held = if is_over { 0 } else { running.task.held_bytes() as u64 };
         let others = self.tasks.held_bytes - held_before;

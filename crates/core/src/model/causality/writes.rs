@@ -135,7 +135,10 @@ impl Writes {
     pub fn ends_at(&self) -> Wall {
         let is_covered = self.dues.last().is_some_and(|due| due.up_to == self.written);
         let last = self.dues.iter().map(|due| due.lifetime.ends_at).max();
-        last.filter(|_| is_covered).unwrap_or(Lifetime::NEVER)
+        match last {
+            Some(last) if is_covered => last,
+            _ => Lifetime::NEVER,
+        }
     }
 
     /// The due that extends a running lifetime to these writes, unless they have it. It covers no write whose own

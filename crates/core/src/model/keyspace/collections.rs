@@ -72,7 +72,8 @@ impl Key<'_> {
             return cleared_at;
         }
         let expires_at = match self.kind {
-            Some(_) if self.is_observing() => self.head.expires_at.filter(|_| !active(Mutant::SurvivorsLoseExpiry)),
+            Some(_) if self.is_observing() && active(Mutant::SurvivorsLoseExpiry) => None,
+            Some(_) if self.is_observing() => self.head.expires_at,
             _ => self.timestamps.expiry_of_new_key(),
         };
         let mut head = registers_of(self.stamp_above_read(), head_of(kind), expires_at);

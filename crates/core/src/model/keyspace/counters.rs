@@ -57,7 +57,11 @@ impl Key<'_> {
             expires_at = expiry_if_new;
             registers.merge(&registers_of(self.stamp_above_read(), Payload::Tombstone, expires_at));
         } else if exists && in_register.is_none() && !is_persisted && self.head.expires_at.is_some() {
-            expires_at = self.head.expires_at.filter(|_| !active(Mutant::SurvivorsLoseExpiry));
+            expires_at = if active(Mutant::SurvivorsLoseExpiry) {
+                None
+            } else {
+                self.head.expires_at
+            };
             let timestamp = self.stamp_above_read();
             registers.expiry = Expiry {
                 timestamp,

@@ -52,7 +52,11 @@ impl Head {
         };
         let record = head.shown_at(cleared, wall);
         // An expiry that was set before the partition was cleared went with the key.
-        let mut expires_at = record.expires_at().filter(|_| record.expiry.timestamp.hlc > cleared);
+        let mut expires_at = if record.expiry.timestamp.hlc > cleared {
+            record.expires_at()
+        } else {
+            None
+        };
         let is_expired = expires_at.is_some_and(|at| at <= wall);
         let fields_end_at = head.fields_end_at(cleared, wall);
         let kind = match &record.payload {
@@ -65,7 +69,9 @@ impl Head {
         };
         // Without an expiry in its head, a hash may have fields that last and that no writer stands for.
         let is_timed = kind == Kind::NoHead || (matches!(kind, Kind::Collection(_)) && expires_at.is_some());
-        if let Some(end) = fields_end_at.filter(|_| is_timed) {
+        if let Some(end) = fields_end_at
+            && is_timed
+        {
             expires_at = expires_at.max(Some(end)).filter(|at| *at != Lifetime::NEVER);
         }
         Self {

@@ -16,6 +16,7 @@ pub(crate) mod arbitrary;
 mod bundle;
 #[cfg(test)]
 mod bundle_tests;
+pub mod chunks;
 mod cluster;
 mod command;
 mod forward;

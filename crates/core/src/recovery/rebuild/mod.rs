@@ -356,25 +356,34 @@ impl Rebuild {
         if let Some(sources) = self.left.get_mut(&(aim, place)) {
             sources.record_read(share);
             sources.on_page(from, reply.partial, next);
-            if let Some(repetition) = sources.repetition(place, aim, site) {
-                *sources = repetition;
-                sources.rest(None, site.now.time.plus_ms(AGAIN_MS));
-            }
-            if sources.is_done() {
-                if let Some(hole) = site.replica_states.hole(place)
-                    && !sources.has_complete_copy
-                {
-                    site.record_lost_range(place.1, hole.start.clone());
-                }
-                self.doubts.on_sources_read(place, sources.is_proven());
-                self.left.remove(&(aim, place));
-                self.pulled.insert(place, aim);
-                self.begun
-                    .entry(place.1)
-                    .and_modify(|begun| begun.done += usize::from(aim == Aim::Restore));
-            }
         }
+        self.end_if_read(aim, place, site);
         true
+    }
+
+    fn end_if_read(&mut self, aim: Aim, place: Place, site: &mut Site) {
+        let Some(sources) = self.left.get_mut(&(aim, place)) else {
+            return;
+        };
+        sources.drop_absent_spares(site);
+        if let Some(repetition) = sources.repetition(place, aim, site) {
+            *sources = repetition;
+            sources.rest(None, site.now.time.plus_ms(AGAIN_MS));
+        }
+        if !sources.is_done() {
+            return;
+        }
+        if let Some(hole) = site.replica_states.hole(place)
+            && !sources.has_complete_copy
+        {
+            site.record_lost_range(place.1, hole.start.clone());
+        }
+        self.doubts.on_sources_read(place, sources.is_proven());
+        self.left.remove(&(aim, place));
+        self.pulled.insert(place, aim);
+        self.begun
+            .entry(place.1)
+            .and_modify(|begun| begun.done += usize::from(aim == Aim::Restore));
     }
 
     fn take_pulling(&mut self, from: NodeId, op: OpId) -> Option<(Place, Pulling)> {
@@ -459,9 +468,13 @@ impl Rebuild {
     }
 
     /// A peer went down: its page is requested again, from it or another replica.
-    pub(crate) fn on_peer_down(&mut self, node: NodeId) {
+    pub(crate) fn on_peer_down(&mut self, node: NodeId, site: &mut Site) {
         self.pulling.retain(|_, pulling| pulling.from != node);
         self.left.values_mut().for_each(|sources| sources.on_peer_down(node));
+        let is_idle = |&(aim, place): &(Aim, Place)| aim == Aim::Restore && !self.pulling.contains_key(&place);
+        for (aim, place) in Vec::from_iter(self.left.keys().copied().filter(is_idle)) {
+            self.end_if_read(aim, place, site);
+        }
     }
 
     /// A peer refused: it is asked again later.

@@ -7,6 +7,7 @@ use smallvec::SmallVec;
 use crate::base::id::{NodeId, Place};
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
+use crate::model::quorum::{QuorumSize, Replica};
 use crate::site::Site;
 
 /// A leaving replica that fails to read a page this many times in a row has a damaged disk: the others are read
@@ -19,7 +20,8 @@ pub enum Aim {
     /// The replicas change, and this node must have every acknowledged write. The leaving replica's complete copy is
     /// enough. Without one, all replicas are read, which also proves that each knows of the change.
     CatchUp,
-    /// A replica may have lost something. Any n − w + 1 complete copies hold every acknowledged write.
+    /// A replica may have lost something. Any n − w + 1 complete copies hold every acknowledged write. If w is a local
+    /// quorum, only this data centre counts: the others hold their own writes, and anti-entropy brings those.
     Restore,
     /// The target of a move reads any one complete copy, so that little is left to catch up with.
     FirstCopy,
@@ -80,6 +82,8 @@ struct Source {
     node: NodeId,
     /// Where the next page begins, if one has come.
     next: Option<Bytes>,
+    /// The replica is outside the local write quorum. Its copy proves nothing, and is read only if it is needed and up.
+    is_spare: bool,
     /// A page came from a copy that is not complete.
     is_partial: bool,
     /// Pages in a row that could not be read.
@@ -102,11 +106,16 @@ impl Sources {
             others.extend(before.filter(|replica| site.peers.is_known(replica.node)));
         }
         others.sort_by_key(|replica| replica.dc != own_dc);
-        let w = site
-            .bucket(place.1)
-            .and_then(|bucket| bucket.w.need(&replicas, own_dc).ok());
+        let w = site.bucket(place.1).map(|bucket| bucket.w);
+        let is_local = aim == Aim::Restore
+            && w.is_some_and(QuorumSize::is_local)
+            && others.first().is_some_and(|replica| replica.dc == own_dc)
+            && !active(Mutant::RebuildWaitsForRemote);
+        let is_spare = |replica: &Replica| is_local && replica.dc != own_dc;
+        let w = w.and_then(|w| w.need(&replicas, own_dc).ok());
         let w = w.map_or(1, |need| usize::from(need.count()));
-        let meeting_all_writes = (replicas.len() + 1).saturating_sub(w).max(1);
+        let n = replicas.iter().filter(|replica| !is_spare(replica)).count();
+        let meeting_all_writes = (n + 1).saturating_sub(w).max(1);
         let own_copies = usize::from(site.replica_states.is_complete(place));
         let needed_for_proof = match aim {
             // An operator who has removed replicas has accepted the loss of what only they held.
@@ -117,12 +126,13 @@ impl Sources {
         let needed = match aim {
             Aim::CatchUp if active(Mutant::LostSourceUnread) => 1,
             Aim::CatchUp => others.len(),
+            Aim::Restore if is_local && active(Mutant::RebuildFromOneLocalCopy) => 1,
             Aim::Restore => meeting_all_writes,
             Aim::FirstCopy => 1,
         };
         let source = site.routing.part(place).and_then(|part| part.change?.source);
         let leaver = source.filter(|node| aim == Aim::CatchUp && site.peers.is_known(*node));
-        let needed = needed.min(others.len());
+        let needed = needed.min(others.iter().filter(|replica| !is_spare(replica)).count());
         Self {
             needed,
             needed_for_proof,
@@ -132,7 +142,10 @@ impl Sources {
             read: 0.0,
             leaver,
             has_complete_copy: false,
-            sources: others.iter().map(|replica| Source::new(replica.node)).collect(),
+            sources: (others
+                .iter()
+                .map(|replica| Source::new(replica.node, is_spare(replica))))
+            .collect(),
         }
     }
 
@@ -173,11 +186,14 @@ impl Sources {
 
     /// The replica to ask now, and the name from which to read on.
     pub(crate) fn next(&self, is_free: impl Fn(NodeId) -> bool, site: &Site) -> Option<(NodeId, Option<Bytes>)> {
-        let mut wanted = self.sources.iter().filter(|source| {
+        let wanted = self.sources.iter().filter(|source| {
             self.leaver
                 .is_none_or(|leaver| leaver == source.node || (active(Mutant::GoneUnsaid) && !site.peers.is_up(leaver)))
         });
+        let is_own_up = |source: &Source| !source.is_spare && site.peers.is_up(source.node);
+        let needs_spares = !self.sources.iter().any(is_own_up);
         let source = wanted
+            .filter(|source| needs_spares || !source.is_spare)
             .find(|source| source.due <= site.now.time && site.peers.is_up(source.node) && is_free(source.node))?;
         Some((source.node, source.next.clone()))
     }
@@ -196,10 +212,17 @@ impl Sources {
         }
         self.has_complete_copy |= !source.is_partial;
         let is_leaver = self.leaver.take().is_some();
-        if !source.is_partial {
+        if !source.is_partial && !source.is_spare {
             let left_of = |needed: usize| if is_leaver { 0 } else { needed.saturating_sub(1) };
             self.needed = left_of(self.needed);
             self.needed_for_proof = left_of(self.needed_for_proof);
+        }
+    }
+
+    /// Gives up the spare replicas that are away, once all others were read and some copy was complete.
+    pub(crate) fn drop_absent_spares(&mut self, site: &Site) {
+        if self.has_complete_copy && self.sources.iter().all(|source| source.is_spare) {
+            self.sources.retain(|source| site.peers.is_up(source.node));
         }
     }
 
@@ -227,7 +250,7 @@ impl Sources {
     /// A replica went away. It may come back with another disk, so it is read from the beginning.
     pub(crate) fn on_peer_down(&mut self, node: NodeId) {
         let gone = self.sources.iter_mut().filter(|source| source.node == node);
-        gone.for_each(|source| *source = Source::new(node));
+        gone.for_each(|source| *source = Source::new(node, source.is_spare));
     }
 
     /// The replicas without which the rebuild can't end, and what they lack.
@@ -238,8 +261,10 @@ impl Sources {
             }
             (source.is_partial || source.failures > 0).then_some((source.node, Shortfall::Incomplete))
         };
-        let lacking: Vec<_> = self.sources.iter().filter_map(lack).collect();
-        if self.sources.len() < self.needed + lacking.len() {
+        let only_spares = self.sources.iter().all(|source| source.is_spare);
+        let awaited = self.sources.iter().filter(|source| only_spares || !source.is_spare);
+        let lacking: Vec<_> = awaited.clone().filter_map(lack).collect();
+        if awaited.count() < self.needed + lacking.len() {
             lacking
         } else {
             Vec::new()
@@ -248,9 +273,10 @@ impl Sources {
 }
 
 impl Source {
-    fn new(node: NodeId) -> Self {
+    fn new(node: NodeId, is_spare: bool) -> Self {
         Self {
             node,
+            is_spare,
             next: None,
             is_partial: false,
             failures: 0,

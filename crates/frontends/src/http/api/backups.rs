@@ -139,6 +139,9 @@ pub struct BackupContent {
     pub buckets: Vec<String>,
     /// The buckets that it lacks, each with the reason.
     pub missing: BTreeMap<String, String>,
+    /// The buckets that were read in one data centre alone, and may lack the writes of the others.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub partial: Vec<String>,
 }
 
 /// The body of `POST /v1/restore` and of its plan.

@@ -37,7 +37,7 @@ pub use security::{
     SecureRequest, User, UserChanged, UserKey, Users,
 };
 pub use status::{
-    ActorView, AntiEntropyView, BacklogView, BlockReason, BlockView, CacheView, CircuitState, ClockView, HintsForView,
-    HintsView, HotKey, PeerQueue, QueuesView, ScalingState, ScalingView, ScrubView, StatusView, StoreView,
-    TombstoneGcView, TransferKind, TransferView, WaitReason, WaitView, WorkView,
+    ActorView, AntiEntropyView, BacklogView, BlockReason, BlockView, CacheView, CircuitState, ClockView,
+    DataCentreView, HintsForView, HintsView, HotKey, PeerQueue, QueuesView, ScalingState, ScalingView, ScrubView,
+    StatusView, StoreView, TombstoneGcView, TransferKind, TransferView, WaitReason, WaitView, WorkView,
 };

@@ -18,6 +18,9 @@ pub struct StatusView {
     /// share trees.
     pub dirty_ranges: u64,
     /// The continuous background comparison with other replicas.
+    /// The other data centres.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub data_centres: Vec<DataCentreView>,
     pub anti_entropy: AntiEntropyView,
     /// The verification of everything on disk.
     pub scrub: ScrubView,
@@ -49,6 +52,14 @@ pub struct StatusView {
     /// What needs an operator's attention, the most severe first.
     #[serde(default)]
     pub findings: Vec<Finding>,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(inline)]
+pub struct DataCentreView {
+    pub dc: String,
+    /// The age of this node's oldest write that the data centre may lack; 0 if it has all.
+    pub behind_ms: u64,
 }
 
 /// One kind of background work.

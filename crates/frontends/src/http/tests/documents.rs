@@ -118,6 +118,7 @@ fn the_shells_documents_are_as_documented() {
         hints: HintsView::default(),
         anti_entropy: AntiEntropyView::default(),
         dirty_ranges: 0,
+        data_centres: Vec::new(),
         transfers: vec![TransferView {
             kind: TransferKind::Rebuild,
             bucket: "default".into(),

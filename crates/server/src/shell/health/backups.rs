@@ -113,8 +113,8 @@ async fn read(config: &BackupConfig, cluster: &Cluster) -> torc_backup::Result<B
         ..BackupTargetHealth::default()
     };
     if let Some((id, _)) = &cluster.backups().last_good {
-        match archive.check_backup(&folder, id).await {
-            Ok(()) => {}
+        match archive.checked_manifest(&folder, id).await {
+            Ok(manifest) => health.partial = Some((Arc::clone(id), manifest.partial)),
             Err(error @ Error::Target(_)) => return Err(error),
             Err(why) => health.lost = Some((Arc::clone(id), why.to_string())),
         }
@@ -144,6 +144,14 @@ pub(super) fn check(shell: &Shell, report: &mut Report) {
             .needs_full
             .then_some("a job has found a file at the target damaged or missing");
         report.extend(of_target.or(of_jobs).map(|why| lost(id, why)));
+        if let Some((checked, buckets)) = &target.partial
+            && checked == id
+            && !buckets.is_empty()
+        {
+            let buckets = buckets.join(", ");
+            let cause = format!("the last good backup, {id}, has {buckets} as one data centre held them");
+            report.add(table::BACKUP_PARTIAL.found(cause));
+        }
     }
     if let Some(why) = &target.why_undeleted {
         report.add(table::BACKUP_UNDELETED.found(format!("old files of backups can't be deleted: {why}")));

@@ -10,6 +10,7 @@ mod buckets;
 pub mod checkup;
 mod cluster;
 mod counters;
+mod data_centres;
 mod disk;
 mod etcd_loads;
 mod full_disk;
@@ -80,6 +81,7 @@ pub fn report(shell: &Shell, rights: &Rights) -> Report {
     report.extend(next_start::finding(shell));
     backups::check(shell, &mut report);
     buckets::check(shell, &mut report);
+    data_centres::check(shell, &mut report);
     check_ports(shell, &mut report);
     check_security(shell, &mut report);
     report.extend(shell.health.borrow().counters.findings(now(shell).time));

@@ -293,7 +293,7 @@ impl Links {
                 refused.push(*node);
                 continue;
             }
-            if outgoing.len() == 0 {
+            if outgoing.is_idle_for(urgency) {
                 self.gathered.push(Rc::clone(outgoing));
             }
             link.stats.messages += 1;

@@ -3,17 +3,34 @@
 use std::cell::{Cell, RefCell, RefMut};
 use std::collections::VecDeque;
 use std::rc::Rc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use bytes::BytesMut;
+use bytes::{Buf, BytesMut};
 use tokio::sync::Notify;
 use torc_core::base::time::Time;
 use torc_core::protocol::message::{Envelope, Urgency};
+use torc_core::protocol::wire::chunks::{CHUNK_BYTES_MAX, SendWindow, encode_acknowledgement, encode_chunk};
 
 /// The most bytes in one write, unless a single frame is longer. A more urgent message waits for no more than this.
 const SEGMENT_BYTES: usize = 128 << 10;
 
-/// Whole frames of one urgency, in order.
+/// A chunk has at least so many bytes, if they wait, however little room the window has.
+const CHUNK_BYTES_MIN: usize = 4 << 10;
+
+/// The state of a connection that sends its frames in [chunks](torc_core::protocol::wire::chunks).
+#[derive(Debug)]
+struct Chunked {
+    window: SendWindow,
+    since: Instant,
+}
+
+impl Chunked {
+    fn now(&self) -> Time {
+        Time(self.since.elapsed().as_micros() as u64)
+    }
+}
+
+/// The frames of one urgency, in order. Only chunks take a part of a segment.
 #[derive(Debug, Default)]
 struct Lane {
     segments: VecDeque<BytesMut>,
@@ -46,6 +63,9 @@ pub struct Outgoing {
     delayed: Cell<usize>,
     /// Reads of the peer that are answered once earlier answers have left.
     postponed: RefCell<VecDeque<(Time, Box<Envelope>)>>,
+    chunked: RefCell<Option<Chunked>>,
+    /// The bytes of the peer's chunks, if they are yet to be acknowledged.
+    acknowledgement: Cell<Option<u64>>,
 }
 
 impl Outgoing {
@@ -53,10 +73,10 @@ impl Outgoing {
     /// come.
     pub async fn next(&self) -> Option<BytesMut> {
         loop {
-            let next = self.take();
+            let next = self.take_acknowledgement().or_else(|| self.take());
             let is_over = match self.end.get() {
                 End::Open => false,
-                End::Finishing => self.delayed.get() == 0,
+                End::Finishing => self.delayed.get() == 0 && self.len() == 0,
                 End::GivenUp => true,
             };
             if next.is_some() || is_over {
@@ -78,6 +98,9 @@ impl Outgoing {
     /// Takes the bytes of the next write: the most urgent frames, then as many others as fit. No frame may overtake a
     /// more urgent one, because the receiver takes any message as proof that it has got all heartbeats sent before it.
     fn take(&self) -> Option<BytesMut> {
+        if let Some(chunked) = &mut *self.chunked.borrow_mut() {
+            return self.take_chunks(chunked);
+        }
         let mut next: Option<BytesMut> = None;
         for lane in self.lanes.borrow_mut().iter_mut() {
             while let Some(segment) = lane.segments.front() {
@@ -99,6 +122,75 @@ impl Outgoing {
             }
         }
         next
+    }
+
+    /// As [`Self::take`]. Only control frames leave while the window is full.
+    fn take_chunks(&self, chunked: &mut Chunked) -> Option<BytesMut> {
+        let now = chunked.now();
+        let mut next = BytesMut::new();
+        let mut plain_bytes = 0;
+        for (number, lane) in self.lanes.borrow_mut().iter_mut().enumerate() {
+            while let Some(segment) = lane.segments.front_mut() {
+                let is_control = number == Urgency::Control as usize;
+                let room = if is_control {
+                    CHUNK_BYTES_MAX
+                } else {
+                    chunked.window.room(now)
+                };
+                if room == 0 || plain_bytes >= SEGMENT_BYTES {
+                    return Some(next).filter(|next| !next.is_empty());
+                }
+                let bytes = segment.len().min(room.clamp(CHUNK_BYTES_MIN, CHUNK_BYTES_MAX));
+                chunked
+                    .window
+                    .on_sent(encode_chunk(number, &segment[..bytes], &mut next), now);
+                if segment.len() == self.large_bytes.get() {
+                    // A shorter rest is a segment like any other, to which frames are added.
+                    let rest = segment.len() - bytes;
+                    self.large_bytes.set(if rest < SEGMENT_BYTES { 0 } else { rest });
+                }
+                segment.advance(bytes);
+                lane.bytes -= bytes;
+                plain_bytes += bytes;
+                lane.segments.pop_front_if(|segment| segment.is_empty());
+            }
+        }
+        Some(next).filter(|next| !next.is_empty())
+    }
+
+    fn take_acknowledgement(&self) -> Option<BytesMut> {
+        let mut frame = BytesMut::new();
+        encode_acknowledgement(self.acknowledgement.take()?, &mut frame);
+        Some(frame)
+    }
+
+    /// From now on, frames leave in compressed chunks.
+    pub fn use_chunks(&self) {
+        self.chunked.borrow_mut().get_or_insert_with(|| Chunked {
+            window: SendWindow::default(),
+            since: Instant::now(),
+        });
+    }
+
+    /// Tells the peer that so many bytes of its chunks have arrived.
+    pub fn acknowledge(&self, bytes: u64) {
+        self.acknowledgement.set(Some(bytes));
+        self.write_out();
+    }
+
+    /// The peer has read so many bytes of chunks.
+    pub fn on_acknowledged(&self, bytes: u64) {
+        if let Some(chunked) = &mut *self.chunked.borrow_mut() {
+            chunked.window.on_acknowledged(bytes, chunked.now());
+        }
+        self.write_out();
+    }
+
+    /// True if a frame of this urgency would wait behind no other, so the writer may have to be woken for it.
+    pub fn is_idle_for(&self, urgency: Urgency) -> bool {
+        self.lanes.borrow()[..=urgency as usize]
+            .iter()
+            .all(|lane| lane.bytes == 0)
     }
 
     /// Reads of the peer that wait for earlier answers to leave, and since when.
@@ -239,6 +331,33 @@ pub mod tests {
         outgoing.push_large(&vec![2; 3 * SEGMENT_BYTES], Urgency::Control);
         outgoing.push(&[3], Urgency::Client);
         assert!(drain(&outgoing).is_sorted());
+    }
+
+    #[test]
+    fn only_control_frames_pass_a_full_window() {
+        let outgoing = Outgoing::default();
+        outgoing.use_chunks();
+        let mut random = torc_core::base::random::Random::new(1);
+        let data = Vec::from_iter((0..3 * SEGMENT_BYTES).map(|_| random.next_u64() as u8));
+        outgoing.push_large(&data, Urgency::Client);
+        let mut sent = 0;
+        let mut take = || {
+            sent += now(outgoing.next()).flatten()?.len() as u64;
+            Some(sent)
+        };
+        assert!(take().is_some_and(|sent| sent < 16 << 10));
+        assert_eq!(take(), None);
+        assert!(outgoing.is_idle_for(Urgency::Control));
+        outgoing.push(b"heartbeat", Urgency::Control);
+        let mut last = take();
+        assert!(last.is_some());
+        outgoing.finish();
+        assert_eq!(now(outgoing.next()), None, "the data still wait");
+        while let Some(sent) = last {
+            outgoing.on_acknowledged(sent);
+            last = take();
+        }
+        assert_eq!((outgoing.len(), outgoing.large_bytes()), (0, 0));
     }
 
     /// A node that stops must not drop queued acknowledgements.

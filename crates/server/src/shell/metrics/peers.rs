@@ -168,6 +168,12 @@ pub(super) fn peers(shell: &Shell, exposition: &mut Exposition) {
         "Gossip messages received",
         node.stats().gossip_messages,
     );
+    let behind = node.data_centres_behind().into_iter();
+    exposition.gauges(
+        "torc_data_centre_behind_seconds",
+        "The age of this node's oldest write that another data centre may lack",
+        Vec::from_iter(behind.map(|(dc, ms)| (vec![("dc", dc.to_string())], ms as f64 / 1e3))),
+    );
     exposition.gauges("torc_peer_up", "1 if there is a connection to the peer", up);
     exposition.gauges("torc_peer_queue_bytes", "Unsent messages to the peer", queued);
     exposition.counters("torc_peer_connections", "Connections made to the peer", connections);

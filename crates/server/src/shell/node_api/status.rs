@@ -10,6 +10,7 @@ use torc_core::base::time::Wall;
 use torc_core::model::storage::DiskSpace;
 use torc_core::node::{Node, SWEEP};
 use torc_core::protocol::work::Work;
+use torc_frontends::http::api::DataCentreView;
 use torc_frontends::http::api::{BacklogView, BlockReason, CircuitState, TransferKind, WorkView};
 use torc_frontends::http::{
     ActorView, AntiEntropyView, BlockView, BucketGroupView, CacheView, ClockView, GroupView, HintsForView, HintsView,
@@ -185,6 +186,7 @@ pub fn status(shell: &Shell, rights: &Rights) -> StatusView {
         name: shell.shared.config.name.clone(),
         hints: hints(shell, &engine),
         dirty_ranges: engine.node().anti_entropy().dirty_ranges as u64,
+        data_centres: data_centres(node),
         anti_entropy: anti_entropy(&engine),
         scrub: scrub(&engine),
         tombstone_gc: tombstone_gc(shell, &engine),
@@ -234,6 +236,14 @@ pub fn status(shell: &Shell, rights: &Rights) -> StatusView {
         warnings: report.warnings,
         findings: report.findings,
     }
+}
+
+fn data_centres(node: &Node) -> Vec<DataCentreView> {
+    let view = |(dc, behind_ms): (std::sync::Arc<str>, u64)| DataCentreView {
+        dc: dc.to_string(),
+        behind_ms,
+    };
+    node.data_centres_behind().into_iter().map(view).collect()
 }
 
 /// The peers for which the rebuild of this node's replica of a bucket waits, each with the reason.

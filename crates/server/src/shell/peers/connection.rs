@@ -10,10 +10,12 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt, ReadHalf, WriteHalf};
 use tokio::net::TcpStream;
 use tokio::task::yield_now;
 use tokio::time::sleep;
+use torc_core::base::features;
 use torc_core::base::id::NodeId;
 use torc_core::cluster::LinkSecurity;
 use torc_core::protocol::effect::ARRIVING_MS;
-use torc_core::protocol::wire::{Frame, FrameDecoder, WireError};
+use torc_core::protocol::wire::chunks::LinkDecoder;
+use torc_core::protocol::wire::{Frame, WireError};
 
 use crate::shell::links::outgoing::Outgoing;
 use crate::shell::net::stream::Stream;
@@ -23,7 +25,7 @@ use crate::shell::state::Shell;
 const READ_BYTES: usize = 64 << 10;
 /// Bytes of a peer's messages that are handed to the core before other tasks of the node's thread have their turn:
 /// hundreds of short ones, or one that is long.
-const TURN_BYTES: usize = 32 << 10;
+const TURN_BYTES: u64 = 32 << 10;
 /// Nodes send something every five seconds; a connection that is silent for this long is dead.
 const SILENCE_TIME_MAX: Duration = Duration::from_secs(15);
 
@@ -41,7 +43,7 @@ pub async fn run(
     };
     let heard = Cell::new(Instant::now());
     let Err(end) = tokio::select! {
-        end = read(shell, node, reader, buffer, &heard) => end,
+        end = read(shell, node, &outgoing, reader, buffer, &heard) => end,
         end = write(shell, node, &outgoing, writer) => end,
         end = watch(&heard) => end,
         () = outgoing.until_given_up() => Err(anyhow::anyhow!("this node gave it up")),
@@ -69,15 +71,22 @@ fn connect(shell: &Shell, node: NodeId, security: LinkSecurity) -> Option<Rc<Out
 async fn read(
     shell: &Rc<Shell>,
     node: NodeId,
+    outgoing: &Outgoing,
     mut reader: ReadHalf<Stream>,
     mut buffer: BytesMut,
     heard: &Cell<Instant>,
 ) -> anyhow::Result<Infallible> {
-    let decoder = FrameDecoder::new();
+    let mut decoder = LinkDecoder::default();
     let mut reported = heard.get();
     loop {
-        while hand_over(shell, node, &decoder, &mut buffer)? {
+        while hand_over(shell, node, &mut decoder, &mut buffer)? {
             yield_now().await;
+        }
+        if let Some(bytes) = decoder.take_acknowledgement() {
+            outgoing.acknowledge(bytes);
+        }
+        if let Some(bytes) = decoder.take_acknowledged_by_peer() {
+            outgoing.on_acknowledged(bytes);
         }
         // A long message may take a while to arrive, so the core is told that the peer is sending.
         if heard.get() >= reported + Duration::from_millis(ARRIVING_MS) {
@@ -94,12 +103,17 @@ async fn read(
 }
 
 /// Hands a turn's worth of what has arrived to the core; true if there is more.
-fn hand_over(shell: &Rc<Shell>, node: NodeId, decoder: &FrameDecoder, buffer: &mut BytesMut) -> anyhow::Result<bool> {
+fn hand_over(
+    shell: &Rc<Shell>,
+    node: NodeId,
+    decoder: &mut LinkDecoder,
+    buffer: &mut BytesMut,
+) -> anyhow::Result<bool> {
     let mut engine = shell.engine.borrow_mut();
     engine.begin_turn();
     anyhow::ensure!(engine.links.is_connected(node), "it is no member any more");
-    let arrived = buffer.len();
-    while arrived - buffer.len() < TURN_BYTES {
+    let turn_ends_at = decoder.plain_bytes() + TURN_BYTES;
+    while decoder.plain_bytes() < turn_ends_at {
         match decoder.next_frame(buffer) {
             Ok(Some(Frame::Envelope(envelope))) => {
                 if !engine.links.is_deaf_to(node) {
@@ -135,7 +149,14 @@ async fn write(
     outgoing: &Outgoing,
     mut writer: WriteHalf<Stream>,
 ) -> anyhow::Result<Infallible> {
+    let mut awaits_chunks = true;
     while let Some(buffer) = outgoing.next().await {
+        if awaits_chunks && let Some(is_remote) = is_remote(shell, node) {
+            awaits_chunks = false;
+            if is_remote {
+                outgoing.use_chunks();
+            }
+        }
         writer.write_all(&buffer).await?;
         writer.flush().await?;
         outgoing.recycle(buffer);
@@ -151,6 +172,13 @@ async fn write(
     // their way.
     writer.shutdown().await?;
     std::future::pending().await
+}
+
+/// True if the peer is in another data centre. `None` until all nodes can read chunks.
+fn is_remote(shell: &Shell, node: NodeId) -> Option<bool> {
+    let ring = shell.shared.ring();
+    let is_remote = ring.dc_of(node) != ring.dc_of(shell.shared.id);
+    ring.cluster().has_feature(features::RELEASE_0_5).then_some(is_remote)
 }
 
 /// Sets the socket options of a peer connection: messages leave at once, and on Linux a peer that stops acknowledging

@@ -82,6 +82,8 @@ pub struct BackupTargetHealth {
     pub why_undeleted: Option<String>,
     /// The ID of the last good backup, and why this node could not restore it.
     pub lost: Option<(Arc<str>, String)>,
+    /// The ID of the last good backup, and the buckets that it has of one data centre alone.
+    pub partial: Option<(Arc<str>, Vec<String>)>,
 }
 
 /// The result of a running `GET /v1/checkup`: `None` until the checks end. Only one run goes on at a time.

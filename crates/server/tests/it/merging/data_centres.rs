@@ -15,7 +15,7 @@ use crate::harness::{Cluster, Node, Reply, Resp, Settings, done, eventually, qui
 
 const NODES: usize = 6;
 const ROUND_TRIP: Duration = Duration::from_millis(80);
-const BUCKET: &str = "votes";
+pub const BUCKET: &str = "votes";
 /// The keys of each kind that all clients share: enough for each data centre to have the primary replica of some.
 const KEYS: u64 = 16;
 /// The time between two turns of a client, each of which has nine requests.
@@ -125,6 +125,10 @@ fn count_through_a_cut(cut: Link, time_min: Duration) {
 }
 
 fn start() -> (Cluster, Wan) {
+    start_with(|_| {})
+}
+
+pub fn start_with(prepare: impl FnOnce(&Cluster)) -> (Cluster, Wan) {
     let mut cluster = Cluster::configure(&Settings {
         nodes: NODES as u16,
         top: "partitions = 16",
@@ -139,6 +143,7 @@ fn start() -> (Cluster, Wan) {
         let rest = Vec::from_iter(config.lines().filter(|line| !line.starts_with("join")));
         std::fs::write(&node.config, wan.settings(at) + &rest.join("\n")).expect("writable");
     }
+    prepare(&cluster);
     cluster.start_all();
     make_bucket(&cluster, BUCKET, "merge");
     (cluster, wan)

@@ -6,3 +6,4 @@ mod data_centres;
 mod programs;
 mod resets;
 mod restarts;
+mod site_trouble;

@@ -126,7 +126,8 @@ impl MergedKey {
         }
     }
 
-    /// The greatest timestamp of a write that replaces or hides a cell's additions of one form, among the given copies of each record.
+    /// The greatest timestamp of a write that replaces or hides a cell's additions of one form, among the given
+    /// copies of each record.
     fn reset_in<'a>(
         &self,
         cell: usize,

@@ -1,6 +1,5 @@
 //! The record encoding, used on disk, between nodes and in Merkle hashes. It is canonical: equal records have equal
 //! bytes, and any other encoding of a record is rejected.
-//!
 //! ```text
 //! | version u8 | form u8 | body (v1, v2) | CRC32C u32 LE of everything before |
 //! ```

@@ -2,22 +2,22 @@
 //! *session token* is a random number that a node issues and rotates. Writes to the node must carry a recent one, so a
 //! message that was delayed for long is refused.
 
+mod clocks;
+
 use std::collections::BTreeMap;
 
 use crate::base::id::NodeId;
-use crate::base::limits::{CLOCK_SKEW_MS_MAX, SESSION_ROTATION_MS};
+use crate::base::limits::SESSION_ROTATION_MS;
 use crate::base::random::Random;
 use crate::base::time::{Hlc, Now, Time};
 use crate::gossip::liveness::Liveness;
+use crate::model::quorum::DcId;
 use crate::site::clock_offset::ClockOffset;
 use crate::site::forwards::ForwardsSeen;
 use crate::site::lag::LinkProgress;
 
 /// How long one window of clock samples lasts, in milliseconds.
 const CLOCK_WINDOW_MS: u64 = 20_000;
-/// A peer whose clock is more than this many milliseconds ahead of ours disputes it: the peer would expire the client
-/// request ids that this node records noticeably early.
-const DISPUTED_FROM_MS: i64 = 60_000;
 /// Wall clocks are clamped to this: the year 10889, as wrong as a clock can be and small enough for arithmetic.
 const WALL_MS_MAX: u64 = 1 << 48;
 
@@ -50,6 +50,8 @@ struct Peer {
     /// When an operation that waits for it last pinged it.
     pinged_at: Time,
     offset: ClockOffset,
+    /// Its data centre, unless that is this node's.
+    remote_dc: Option<DcId>,
     progress: LinkProgress,
     /// The hybrid clock reading in its last message.
     hlc: Hlc,
@@ -82,6 +84,8 @@ pub struct Peers {
     forwards_from: u64,
     rotate_at: Time,
     window_ends_at: Time,
+    /// This node's clock is compared only with those of its own data centre.
+    is_judged_locally: bool,
 }
 
 impl Peers {
@@ -98,6 +102,7 @@ impl Peers {
             forwards: ForwardsSeen::default(),
             rotate_at: now.time.plus_ms(SESSION_ROTATION_MS),
             window_ends_at: now.time.plus_ms(CLOCK_WINDOW_MS),
+            is_judged_locally: false,
         }
     }
 
@@ -106,6 +111,12 @@ impl Peers {
         self.peers.retain(|node, _| peers.binary_search(node).is_ok());
         for &peer in peers {
             self.peers.entry(peer).or_default();
+        }
+    }
+
+    pub(crate) fn set_data_centres(&mut self, own: DcId, dc_of: impl Fn(NodeId) -> DcId) {
+        for (node, peer) in &mut self.peers {
+            peer.remote_dc = Some(dc_of(*node)).filter(|dc| *dc != own);
         }
     }
 
@@ -337,77 +348,6 @@ impl Peers {
         *readings.select_nth_unstable(self.peers.len() / 2).1
     }
 
-    /// How far our wall clock is off the median of all (ours included), in milliseconds; positive is ahead. With an
-    /// even number of clocks the median is the earlier of the middle two, so that nothing expires too soon.
-    #[must_use]
-    pub fn clock_skew_ms(&self, now: Now) -> i64 {
-        let skews = self.skews(now);
-        skews[skews.len() / 2]
-    }
-
-    /// What to take off our wall clock before a time to live is counted from it: 0 if it is near enough to the median.
-    /// Here the median of an even number of clocks is the later of the middle two, so that a value lives too long
-    /// rather than too short.
-    #[must_use]
-    pub(crate) fn clock_error_ms(&self, now: Now) -> i64 {
-        let skews = self.skews(now);
-        Some(skews[(skews.len() - 1) / 2])
-            .filter(|skew| !is_near(*skew))
-            .unwrap_or(0)
-    }
-
-    /// True if absent members may yet show this node's clock to be slow: at least as many clocks are later as agree
-    /// with it, and those that are not later are less than half of the members. Only a peer that is up vouches for it,
-    /// since the sample of another may be older than a step of either clock.
-    #[must_use]
-    pub(crate) fn may_clock_be_outvoted(&self, now: Now) -> bool {
-        let mut later = 0;
-        let mut not_later = 1;
-        let mut agreeing = 1;
-        for peer in self.peers.values() {
-            match peer.offset.estimate().map(|offset| ahead_of(offset, now)) {
-                Some(skew_ms) if skew_ms < -DISPUTED_FROM_MS => later += 1,
-                Some(skew_ms) if peer.is_up() => {
-                    not_later += 1;
-                    agreeing += usize::from(skew_ms <= DISPUTED_FROM_MS);
-                }
-                Some(_) | None => {}
-            }
-        }
-        later >= agreeing && 2 * not_later < self.peers.len() + 1
-    }
-
-    /// By how much our clock is ahead of each, itself included, in order.
-    fn skews(&self, now: Now) -> Vec<i64> {
-        let theirs = self.offsets().map(|offset| ahead_of(offset, now));
-        let mut skews: Vec<i64> = theirs.chain([0]).collect();
-        skews.sort_unstable();
-        skews
-    }
-
-    /// True while the old clock samples of silent peers must be kept to decide a dispute: some peer disagrees with this
-    /// node's clock, and none that is still heard agrees. A single peer decides nothing: it may be the one that is
-    /// wrong, and never return.
-    fn needs_old_clocks(&self, now: Now) -> bool {
-        let agrees = |offset| is_near(ahead_of(offset, now));
-        let has_ally = self
-            .peers
-            .values()
-            .any(|peer| peer.offset.current().is_some_and(agrees));
-        !has_ally && self.offsets().count() > 1 && !self.offsets().all(agrees)
-    }
-
-    fn offsets(&self) -> impl Iterator<Item = i64> {
-        let peers = self.peers.values();
-        peers.filter_map(|peer| peer.offset.estimate())
-    }
-
-    /// True if this node's clock is near enough to its peers' to give writes timestamps and to expire keys.
-    #[must_use]
-    pub fn is_clock_healthy(&self, now: Now) -> bool {
-        is_near(self.clock_skew_ms(now))
-    }
-
     fn rotate_if_due(&mut self, now: Time, random: &mut Random) {
         if now < self.rotate_at {
             return;
@@ -433,15 +373,6 @@ impl Peers {
             self.window_ends_at = now.time.plus_ms(CLOCK_WINDOW_MS);
         }
     }
-}
-
-fn is_near(skew_ms: i64) -> bool {
-    skew_ms.unsigned_abs() <= CLOCK_SKEW_MS_MAX
-}
-
-/// By how many milliseconds our wall clock is ahead of that of a peer with this offset.
-fn ahead_of(offset: i64, now: Now) -> i64 {
-    now.wall.0 as i64 - ((now.time.0 / 1_000) as i64 + offset)
 }
 
 #[cfg(test)]
