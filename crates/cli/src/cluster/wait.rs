@@ -333,6 +333,12 @@ fn left_at_nodes(cluster: &ClusterView, members: &Members, args: &WaitArgs, star
                 left.words.push(line);
             }
         }
+        // A node that is down is left out of how far its data centre is behind.
+        if let Some(peer) = status.queues.peers.iter().find(|peer| !peer.reachable)
+            && !status.data_centres.is_empty()
+        {
+            unheard.get_or_insert(format!("{name} can't reach {}", peer.node));
+        }
         for DataCentreView { dc, behind_ms } in &status.data_centres {
             if !args.hints && Duration::from_millis(*behind_ms) > waited {
                 left.words

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use crate::base::id::{BucketId, NodeId, Place};
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
-use crate::cluster::ring::{Ring, Wanted};
+use crate::cluster::ring::{Ring, RingNode, Wanted};
 use crate::site::Site;
 use crate::site::merkle::trees::TreeId;
 
@@ -97,8 +97,8 @@ impl Site {
         }
     }
 
-    /// By how many milliseconds each other data centre is behind. A replica that is down counts only if its whole data
-    /// centre is.
+    /// By how many milliseconds each other data centre is behind. A node does not count while it is the only one of
+    /// three or more that is down.
     #[must_use]
     pub(crate) fn data_centres_behind(&self) -> BTreeMap<Arc<str>, u64> {
         let mut oldest = BTreeMap::new();
@@ -110,7 +110,10 @@ impl Site {
             *first = at.min(*first);
         }
         let members = self.routing.members();
-        let is_up = |dc: &str| (members.iter()).any(|member| *member.dc == *dc && self.peers.is_up(member.id));
+        let is_spared = |member: &RingNode| {
+            let others = || (members.iter()).filter(|other| other.dc == member.dc && other.id != member.id);
+            !self.peers.is_up(member.id) && others().count() >= 2 && others().all(|other| self.peers.is_up(other.id))
+        };
         let mut behind = BTreeMap::new();
         for member in members {
             if self.routing.dc_of(member.id) == self.routing.own_dc() {
@@ -118,7 +121,7 @@ impl Site {
             }
             let ms = behind.entry(Arc::clone(&member.dc)).or_insert(0);
             if let Some(first) = oldest.get(&member.id)
-                && (self.peers.is_up(member.id) || !is_up(&member.dc))
+                && !is_spared(member)
             {
                 *ms = first.ms_until(self.now.time).max(1).max(*ms);
             }

@@ -12,7 +12,7 @@ use torc_core::model::quorum::QuorumSize::LocalQuorum;
 use torc_core::protocol::work::Work;
 
 use crate::rng::Rng;
-use crate::scenarios::fixture::{BUCKET, Fixture};
+use crate::scenarios::fixture::{BUCKET, Fixture, id};
 use crate::setup::releases::ReleasePlan;
 use crate::world::bandwidth::Bandwidth;
 use crate::world::lifecycle::Death;
@@ -44,6 +44,13 @@ fn is_ready(fixture: &Fixture, host: usize) -> bool {
 
 fn behind_ms(fixture: &Fixture, host: usize) -> u64 {
     fixture.node(host).data_centres_behind().into_values().sum()
+}
+
+/// What `torc cluster wait` asks.
+fn has_west_caught_up(fixture: &Fixture) -> bool {
+    let reaches_all = |host| WEST.iter().all(|west| fixture.node(host).is_reachable(id(*west)));
+    EAST.iter()
+        .all(|host| reaches_all(*host) && behind_ms(fixture, *host) == 0)
 }
 
 fn set_link(fixture: &mut Fixture, is_up: bool) {
@@ -125,6 +132,7 @@ pub(crate) fn a_link_is_too_narrow_for_the_writes(seed: u64) {
 /// The west counts as behind until each of its replicas has every write.
 pub(crate) fn a_site_catches_up_over_a_narrow_link(seed: u64) {
     let mut fixture = two_data_centres(seed);
+    (1..HOSTS).for_each(|host| fixture.world.pause_work(host, Work::AntiEntropy, true));
     set_link(&mut fixture, false);
     fixture.pass_ms(10_000);
     for key in 0..40 {
@@ -135,7 +143,7 @@ pub(crate) fn a_site_catches_up_over_a_narrow_link(seed: u64) {
     assert!(EAST.iter().any(|host| behind_ms(&fixture, *host) >= 6_000));
     fixture.world.network.bandwidth = Some(Bandwidth::between_data_centres(100));
     set_link(&mut fixture, true);
-    fixture.until(|fixture| EAST.iter().all(|host| behind_ms(fixture, *host) == 0));
+    fixture.until(has_west_caught_up);
     for key in 0..40 {
         let name = fixture.name_of(key.to_string().as_bytes());
         assert!(WEST.iter().all(|host| fixture.world.current(*host, &name).is_some()));
@@ -154,7 +162,7 @@ pub(crate) fn a_node_restarts_during_a_cut(seed: u64) {
     }
     assert!(EAST.iter().any(|host| behind_ms(&fixture, *host) > 0));
     set_link(&mut fixture, true);
-    fixture.until(|fixture| EAST.iter().all(|host| behind_ms(fixture, *host) == 0));
+    fixture.until(has_west_caught_up);
     assert!(WEST.iter().all(|host| fixture.holds(*host)));
 }
 
@@ -168,9 +176,9 @@ pub(crate) fn a_disk_is_lost_while_a_far_node_is_down(seed: u64) {
         fixture.kill(WEST[2]);
         let unreached = [lacking, WEST[0], WEST[1]];
         fixture.put(wiped, "value", LocalQuorum, &unreached);
+        fixture.world.setup.pauses_anti_entropy = true;
         fixture.world.kill(wiped, Death::Wipe, 1_000_000);
-        fixture.pass_ms(5_000);
-        fixture.until(|fixture| is_ready(fixture, wiped));
+        fixture.until(|fixture| fixture.world.cluster_at(wiped).is_some() && is_ready(fixture, wiped));
         assert!(fixture.holds(wiped));
     }
 }
