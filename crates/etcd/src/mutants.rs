@@ -6,6 +6,10 @@ torc_txn::planted_bugs! {
     RangeFollowsPresent: Run("etcd"),
     /// A watch joins the shared reader although that has passed its next revision.
     WatchJoinsLate: Run("etcd"),
+    /// A watch whose events were shed goes on after them.
+    ShedEventsSkipped: Run("etcd"),
+    /// A progress notification stays queued when the events before it are shed.
+    ProgressOutlastsShedding: Run("etcd"),
     /// A watch reads on although compaction has removed its next events.
     WatchIgnoresCompaction: Run("etcd"),
     /// A progress request is answered while a watch of its stream is still catching up.

@@ -10,4 +10,6 @@ mod watches;
 pub use browsing::Page;
 pub use call::Call;
 pub use ranging::{Ranging, RangingStep};
+pub use watches::delivery::Response;
+pub use watches::events::Encoding;
 pub use watches::hub::{CatchUp, Hub, StreamId};

@@ -2,7 +2,7 @@
 
 pub mod error;
 pub mod grpc;
-mod json;
+pub(crate) mod json;
 pub mod keys;
 pub mod messages;
 pub mod methods;

@@ -1,7 +1,7 @@
 //! A hub of watches on one bucket. The simulator runs it under faults; these tests reach its bounds.
 
 use torc_etcd::InMemory;
-use torc_etcd::client::{Hub, StreamId};
+use torc_etcd::client::{Encoding, Hub, StreamId};
 use torc_etcd::protocol::keys::end_of_prefix;
 use torc_etcd::protocol::messages::watch::{WatchCreateRequest, WatchResponse, event_kind};
 
@@ -75,7 +75,10 @@ fn a_client_that_reads_nothing_holds_little_memory_and_misses_nothing() {
     watched.create(&from("k", 0));
     (0..100).for_each(|_| _ = watched.bucket.put("k", &"x".repeat(200_000)));
     watched.follow();
-    assert!(watched.hub.held_bytes(watched.stream) < 3 << 20);
+    assert!((1 << 20..6 << 20).contains(&watched.hub.shared_bytes()));
+    watched.hub.shed(watched.stream);
+    assert_eq!(watched.hub.shared_bytes(), 0);
+    assert!(watched.hub.next_catch_up(watched.stream).is_none(), "nobody reads");
     assert_eq!(watched.revisions(), Vec::from_iter(2..102));
 }
 
@@ -177,7 +180,7 @@ fn a_rescue_cancels_the_watches_that_were_up_to_date() {
 }
 
 #[test]
-fn watches_beyond_the_memory_for_copies_fall_behind_and_miss_nothing() {
+fn watches_share_each_encoding_of_an_event() {
     let mut watched = Watched::new();
     for _ in 0..10 {
         watched.create(&from("k", 0));
@@ -185,8 +188,13 @@ fn watches_beyond_the_memory_for_copies_fall_behind_and_miss_nothing() {
     watched.bucket.put("k", &"x".repeat(10_000));
     let reply = watched.bucket.run(&watched.hub.shared_job()).unwrap();
     watched.hub.on_shared(&reply, 15_000).unwrap();
-    assert!((20_000..30_000).contains(&watched.hub.held_bytes(watched.stream)));
-    assert_eq!(watched.revisions(), [2; 10]);
+    assert!((10_000..11_000).contains(&watched.hub.shared_bytes()));
+    let as_json = [(); 5].map(|()| watched.hub.pop_encoded(watched.stream, Encoding::Json).unwrap());
+    assert!(as_json[4].events[0].starts_with(b",{"));
+    assert_eq!(watched.revisions(), [2; 5]);
+    assert!((13_000..14_000).contains(&watched.hub.shared_bytes()));
+    drop(as_json);
+    assert_eq!(watched.hub.shared_bytes(), 0);
 }
 
 #[test]

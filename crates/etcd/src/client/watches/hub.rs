@@ -3,20 +3,23 @@
 //! The driver keeps one [shared job](Hub::shared_job) under way, which waits at the leader until there are events.
 //! Every watch that is *up to date* gets its events from that. A watch that begins in the past, or whose stream has no
 //! room, is *behind*. The driver [catches those up](Hub::next_catch_up), at most one of each stream at a time.
+//! It also has a stream [shed](Hub::shed) its events if its client reads nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use torc_txn::Job;
 
+use crate::client::watches::delivery::{Pages, Response};
+use crate::client::watches::events::{Encoding, EventPage, Memory};
 use crate::client::watches::index::Index;
-use crate::client::watches::reader::{Read, Reader, revision_of};
+use crate::client::watches::reader::{Read, Reader};
 use crate::client::watches::stream::{NO_WATCH, Stream, Watch};
 use crate::job::{Reply, Summary};
 use crate::limits::WATCHES_MAX;
 use crate::mutants::{Mutant, active};
 use crate::protocol::error::{Error, Result};
 use crate::protocol::keys::KeyRange;
-use crate::protocol::messages::watch::{Event, WatchCreateRequest, WatchResponse};
+use crate::protocol::messages::watch::{WatchCreateRequest, WatchResponse};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct StreamId(u64);
@@ -30,6 +33,7 @@ struct WatchId {
 #[derive(Debug)]
 pub struct Hub {
     shared: Reader,
+    memory: Memory,
     streams: BTreeMap<StreamId, Stream>,
     last_stream: u64,
     /// The watches that are up to date.
@@ -57,13 +61,20 @@ impl CatchUp {
     pub fn job(&mut self) -> Job {
         self.reader.job(self.wants_previous)
     }
+
+    /// The bytes that it holds of a revision whose rest is yet to be read.
+    pub fn begun_bytes(&self) -> usize {
+        self.reader.begun_bytes()
+    }
 }
 
 impl Hub {
     /// A hub whose shared job begins after a revision that the bucket has reached.
     pub fn after(revision: i64) -> Self {
+        let memory = Memory::default();
         Self {
-            shared: Reader::new(revision + 1, &KeyRange::all()),
+            shared: Reader::new(revision + 1, &KeyRange::all(), &memory),
+            memory,
             streams: BTreeMap::new(),
             last_stream: 0,
             index: Index::default(),
@@ -95,7 +106,7 @@ impl Hub {
     /// Creates a watch, or refuses it. `bucket` was read after the request had arrived.
     pub fn create(&mut self, stream: StreamId, request: &WatchCreateRequest, bucket: &Summary) {
         let watch = Watch::new(request, bucket);
-        let keys = &watch.keys;
+        let keys = &watch.filter.keys;
         let watches = &self.stream(stream).watches;
         let refusal = if request.start_revision < 0 {
             Error::COMPACTED.message
@@ -164,12 +175,12 @@ impl Hub {
         self.shared.job(self.wanting_previous > 0)
     }
 
-    /// Takes the reply to the shared job. Each watch gets its own copy of the events. Once the copies have taken
-    /// `bytes_max`, the other watches fall behind.
+    /// Takes the reply to the shared job. If its events take more than `bytes_max`, the watches of streams that still
+    /// hold earlier events fall behind.
     pub fn on_shared(&mut self, reply: &Reply, bytes_max: usize) -> Result<()> {
         let first_revision = self.shared.revision() + 1;
         match self.shared.on_reply(reply)? {
-            Read::Events(events) => self.share(&events, first_revision, bytes_max),
+            Read::Events(pages) => self.share(&pages, first_revision, bytes_max),
             // Each watch finds out by itself whether the gap concerns it.
             Read::Gap { .. } => {
                 for watch in self.up_to_date() {
@@ -185,12 +196,13 @@ impl Hub {
 
     /// The next watch of a stream that should catch up; `None` if none is behind, or the stream has no room.
     pub fn next_catch_up(&mut self, stream_id: StreamId) -> Option<CatchUp> {
+        let memory = self.memory.clone();
         let stream = self.stream(stream_id);
         let after_last = stream
             .behind
             .range(stream.last_served..)
             .find(|id| **id != stream.last_served);
-        if !stream.has_room() {
+        if !stream.may_catch_up() {
             return None;
         }
         let id = *after_last.or(stream.behind.first())?;
@@ -198,10 +210,10 @@ impl Hub {
         let watch = &stream.watches[&id];
         Some(CatchUp {
             watch: WatchId { stream: stream_id, id },
-            keys: watch.keys.clone(),
+            keys: watch.filter.keys.clone(),
             first_revision: watch.next_revision,
-            wants_previous: watch.wants_previous,
-            reader: Reader::new(watch.next_revision, &watch.keys),
+            wants_previous: watch.filter.wants_previous,
+            reader: Reader::new(watch.next_revision, &watch.filter.keys, &memory),
         })
     }
 
@@ -211,19 +223,15 @@ impl Hub {
         let read = catch_up.reader.on_reply(reply)?;
         let watch_id = catch_up.watch;
         let stream = self.stream(watch_id.stream);
-        let is_same = |watch: &&mut Watch| {
-            (&watch.keys, watch.next_revision, watch.wants_previous)
+        let is_same = |watch: &Watch| {
+            (&watch.filter.keys, watch.next_revision, watch.filter.wants_previous)
                 == (&catch_up.keys, catch_up.first_revision, catch_up.wants_previous)
         };
-        let watch = stream.watches.get_mut(&watch_id.id).filter(is_same);
-        let Some(watch) = watch else {
-            return Ok(None);
-        };
-        if !stream.behind.contains(&watch_id.id) {
+        if !stream.watches.get(&watch_id.id).is_some_and(is_same) || !stream.behind.contains(&watch_id.id) {
             return Ok(None);
         }
-        let events = match read {
-            Read::Events(events) => events,
+        let pages = match read {
+            Read::Events(pages) => pages,
             Read::Gap { next_revision } => {
                 self.end(watch_id, next_revision);
                 self.answer_progress(watch_id.stream);
@@ -231,24 +239,69 @@ impl Hub {
             }
         };
         let revision = catch_up.reader.revision();
-        let events = events.iter().filter_map(|event| watch.select(event)).collect();
         let has_got_on = revision >= catch_up.first_revision;
-        watch.next_revision = revision + 1;
-        catch_up.first_revision = revision + 1;
         let stream = self.with_news(watch_id.stream);
-        stream.push_events(watch_id.id, revision, events);
+        stream.push_events(watch_id.id, &pages, [catch_up.first_revision, revision]);
+        stream
+            .watches
+            .get_mut(&watch_id.id)
+            .expect("it is the same")
+            .next_revision = revision + 1;
+        catch_up.first_revision = revision + 1;
         if catch_up.reader.is_within_revision() {
             // A stream without room reads the begun revision again later.
-            return Ok((stream.has_room() || !has_got_on).then_some(catch_up));
+            return Ok((stream.may_catch_up() || !has_got_on).then_some(catch_up));
         }
         self.join_if_up_to_date(watch_id);
         self.answer_progress(watch_id.stream);
         Ok(None)
     }
 
-    /// The next response of a stream.
+    /// The next response of a stream, in protobuf.
     pub fn pop(&mut self, stream: StreamId) -> Option<Reply> {
-        self.stream(stream).pop()
+        let Response { reply, events } = self.pop_encoded(stream, Encoding::Protobuf)?;
+        let body = [&[reply.body][..], &events].concat().concat().into();
+        Some(Reply { body, ..reply })
+    }
+
+    /// The next response of a stream, without a copy of its events.
+    pub fn pop_encoded(&mut self, stream: StreamId, encoding: Encoding) -> Option<Response> {
+        self.stream(stream).pop(encoding)
+    }
+
+    /// Encodes a page of the next response's events. True if that should be repeated before the response is taken.
+    pub fn prepare(&mut self, stream: StreamId, encoding: Encoding) -> bool {
+        self.stream(stream).prepare(encoding)
+    }
+
+    /// True if events wait for the stream's client.
+    pub fn has_events(&mut self, stream: StreamId) -> bool {
+        self.stream(stream).has_events()
+    }
+
+    /// True if [`Self::next_catch_up`] depends on nothing that the stream's client must read first.
+    pub fn may_catch_up(&mut self, stream: StreamId) -> bool {
+        self.stream(stream).may_catch_up()
+    }
+
+    /// Frees the events of a stream whose client reads nothing. Its watches read them again once that asks for more.
+    pub fn shed(&mut self, stream_id: StreamId) {
+        let (positions, asked_at) = self.stream(stream_id).shed();
+        for (id, revision) in positions {
+            self.fall_behind(WatchId { stream: stream_id, id }, revision);
+            let watch = self.stream(stream_id).watches.get_mut(&id).expect("it has a position");
+            if !active(Mutant::ShedEventsSkipped) {
+                watch.next_revision = revision;
+            }
+        }
+        if let Some(revision) = asked_at {
+            self.asking.entry(stream_id).or_insert([revision; 2]);
+        }
+    }
+
+    /// The memory of all events, in all their encodings, for as long as a response has a slice of them.
+    pub fn shared_bytes(&self) -> usize {
+        self.memory.bytes()
     }
 
     /// True if the stream's client has read enough that its next request may be served.
@@ -256,7 +309,7 @@ impl Hub {
         self.stream(stream).has_room()
     }
 
-    /// About how much memory a stream holds.
+    /// About how much memory a stream holds beside [`Self::shared_bytes`].
     pub fn held_bytes(&mut self, stream: StreamId) -> usize {
         self.stream(stream).held_bytes()
     }
@@ -277,7 +330,7 @@ impl Hub {
 
     fn add(&mut self, stream_id: StreamId, id: i64, watch: Watch, bucket: &Summary) {
         let is_compacted = watch.next_revision < bucket.floor;
-        self.wanting_previous += usize::from(watch.wants_previous);
+        self.wanting_previous += usize::from(watch.filter.wants_previous);
         let stream = self.with_news(stream_id);
         let id = stream.add(id, watch);
         stream.behind.insert(id);
@@ -297,8 +350,8 @@ impl Hub {
 
     fn remove(&mut self, watch_id: WatchId) -> Option<Watch> {
         let watch = self.stream(watch_id.stream).remove(watch_id.id)?;
-        self.index.remove(&watch.keys, watch_id);
-        self.wanting_previous -= usize::from(watch.wants_previous);
+        self.index.remove(&watch.filter.keys, watch_id);
+        self.wanting_previous -= usize::from(watch.filter.wants_previous);
         Some(watch)
     }
 
@@ -322,7 +375,7 @@ impl Hub {
         let watch = &stream.watches[&watch_id.id];
         if watch.next_revision > self.shared.revision() || active(Mutant::WatchJoinsLate) {
             stream.behind.remove(&watch_id.id);
-            self.index.add(&watch.keys, watch_id);
+            self.index.add(&watch.filter.keys, watch_id);
         }
     }
 
@@ -340,34 +393,27 @@ impl Hub {
         let stream = self.streams.get_mut(&watch_id.stream).expect("the stream is open");
         let watch = stream.watches.get_mut(&watch_id.id).expect("it is up to date");
         watch.next_revision = watch.next_revision.max(first_revision);
-        self.index.remove(&watch.keys, watch_id);
+        self.index.remove(&watch.filter.keys, watch_id);
         stream.behind.insert(watch_id.id);
         self.news.insert(watch_id.stream);
     }
 
-    fn share(&mut self, events: &[Event], first_revision: i64, mut bytes_left: usize) {
-        let mut by_watch = BTreeMap::<WatchId, Vec<&Event>>::new();
-        for event in events {
-            for watch in self.index.watches_of(event.kv.as_ref().map_or(&[], |kv| &kv.key)) {
-                by_watch.entry(watch).or_default().push(event);
-            }
-        }
+    fn share(&mut self, pages: &Pages, first_revision: i64, bytes_max: usize) {
         let revision = self.shared.revision();
         let has_previous = self.shared.has_previous();
-        for (watch_id, mut events) in by_watch {
+        let is_large = pages.iter().map(EventPage::bytes).sum::<usize>() > bytes_max;
+        for watch_id in self.index.watches_of(pages) {
             let stream = self.with_news(watch_id.stream);
             let watch = &stream.watches[&watch_id.id];
-            events.retain(|event| revision_of(event) >= watch.next_revision);
-            if events.is_empty() {
+            let holds_others = stream.has_events() && !stream.ends_with(pages);
+            let lacks_previous = watch.filter.wants_previous && !has_previous;
+            if watch.next_revision > revision {
                 continue;
-            } else if bytes_left == 0 || !stream.has_room() || (watch.wants_previous && !has_previous) {
+            } else if (is_large && holds_others) || !stream.has_room_for(pages) || lacks_previous {
                 self.fall_behind(watch_id, first_revision);
-                continue;
+            } else {
+                stream.push_events(watch_id.id, pages, [first_revision, revision]);
             }
-            let events = events.into_iter().filter_map(|event| watch.select(event)).collect();
-            let bytes_before = stream.held_bytes();
-            stream.push_events(watch_id.id, revision, events);
-            bytes_left = bytes_left.saturating_sub(stream.held_bytes() - bytes_before);
         }
     }
 

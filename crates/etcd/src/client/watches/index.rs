@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 
+use crate::client::watches::events::EventPage;
 use crate::protocol::keys::KeyRange;
 
 #[derive(Debug)]
@@ -54,10 +55,25 @@ impl<T: Copy + Ord> Index<T> {
         }
     }
 
-    pub(super) fn watches_of<'a>(&'a self, key: &'a [u8]) -> impl Iterator<Item = T> {
-        let of_prefixes = self.prefixes.range(..=key.len());
-        let of_prefixes = of_prefixes.filter_map(|(length, watches)| watches.get(&key[..*length]));
-        let others = self.others.iter().filter(|(_, range)| range.contains(key));
-        (self.keys.get(key).into_iter().chain(of_prefixes).flatten().copied()).chain(others.map(|(watch, _)| *watch))
+    /// The watches with an event in these pages, in order. Watches of the same keys are found together.
+    pub(super) fn watches_of(&self, pages: &[EventPage]) -> Vec<T> {
+        let mut groups = BTreeMap::new();
+        for key in pages.iter().flat_map(|page| &page.events).map(|event| &event.key) {
+            groups.extend(self.keys.get_key_value(key).map(|(key, same)| ((key, false), same)));
+            let of_lengths = self.prefixes.range(..=key.len());
+            let of_prefixes = of_lengths.filter_map(|(length, watches)| watches.get_key_value(&key[..*length]));
+            groups.extend(of_prefixes.map(|(prefix, same)| ((prefix, true), same)));
+        }
+        let has_event = |range: &KeyRange| pages.iter().any(|page| !page.of_keys(range).is_empty());
+        let others = self.others.iter().filter(|(_, range)| has_event(range));
+        let mut watches = Vec::from_iter(
+            groups
+                .into_values()
+                .flatten()
+                .chain(others.map(|(watch, _)| watch))
+                .copied(),
+        );
+        watches.sort_unstable();
+        watches
     }
 }

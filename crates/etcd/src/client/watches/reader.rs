@@ -3,6 +3,8 @@
 use prost::Message;
 use torc_txn::Job;
 
+use crate::client::watches::delivery::Pages;
+use crate::client::watches::events::{EventPage, Memory};
 use crate::job::{Access, EventsPage, EventsRequest, Kind, Reply};
 use crate::limits::REVISION_BYTES_MAX;
 use crate::mutants::{Mutant, active};
@@ -14,23 +16,23 @@ use crate::protocol::messages::watch::Event;
 pub(super) struct Reader {
     next: EventsRequest,
     /// The first events of the revision within which the last page has ended.
-    begun: Vec<Event>,
-    begun_bytes: usize,
+    begun: Vec<EventPage>,
+    memory: Memory,
 }
 
 pub(super) enum Read {
     /// All events up to [`Reader::revision`] that were not handed on before.
-    Events(Vec<Event>),
+    Events(Pages),
     /// The next events can't be had. A watch could begin at this revision.
     Gap { next_revision: i64 },
 }
 
-pub(super) fn revision_of(event: &Event) -> i64 {
+fn revision_of(event: &Event) -> i64 {
     event.kv.as_ref().map_or(0, |kv| kv.mod_revision)
 }
 
 impl Reader {
-    pub(super) fn new(first_revision: i64, keys: &KeyRange) -> Self {
+    pub(super) fn new(first_revision: i64, keys: &KeyRange, memory: &Memory) -> Self {
         let next = EventsRequest {
             revision: first_revision,
             index: 0,
@@ -41,7 +43,7 @@ impl Reader {
         Self {
             next,
             begun: Vec::new(),
-            begun_bytes: 0,
+            memory: memory.clone(),
         }
     }
 
@@ -71,31 +73,32 @@ impl Reader {
         if page.compact_revision > 0 {
             return Ok(self.skip_to(page.compact_revision));
         }
+        let is_torn = active(Mutant::RevisionTorn);
+        let mut pages = Vec::new();
+        if page.next_revision > self.next.revision || is_torn {
+            pages = std::mem::take(&mut self.begun);
+        }
         self.next.revision = page.next_revision.max(1);
         self.next.index = page.next_index;
-        let mut events = std::mem::take(&mut self.begun);
-        let known = self.begun_bytes;
-        events.extend(page.events);
-        let whole = events.partition_point(|event| revision_of(event) < page.next_revision);
-        if !active(Mutant::RevisionTorn) {
-            self.begun = events.split_off(whole);
-        }
-        self.begun_bytes = match whole {
-            _ if self.begun.is_empty() => 0,
-            0 => known + reply.body.len(),
-            _ => reply.body.len(),
-        };
-        if self.begun_bytes > REVISION_BYTES_MAX {
+        let whole = (page.events).partition_point(|event| revision_of(event) < page.next_revision || is_torn);
+        let (whole, begun) = page.events.split_at(whole);
+        let shared = |events: &[Event]| (!events.is_empty()).then(|| EventPage::new(events, &self.memory));
+        pages.extend(shared(whole));
+        self.begun.extend(shared(begun));
+        if self.begun_bytes() > REVISION_BYTES_MAX {
             return Ok(self.skip_to(page.next_revision.saturating_add(1)));
         }
-        Ok(Read::Events(events))
+        Ok(Read::Events(pages.into()))
+    }
+
+    pub(super) fn begun_bytes(&self) -> usize {
+        self.begun.iter().map(EventPage::bytes).sum()
     }
 
     fn skip_to(&mut self, next_revision: i64) -> Read {
         self.next.revision = next_revision.max(self.next.revision);
         self.next.index = 0;
         self.begun = Vec::new();
-        self.begun_bytes = 0;
         Read::Gap { next_revision }
     }
 }

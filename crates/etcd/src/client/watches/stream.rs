@@ -1,43 +1,52 @@
 //! One stream of the method `Watch`: its watches, and the responses that it has yet to send. Events and progress
-//! notifications share that queue, since a notification promises that no earlier event is to come.
+//! notifications share that queue, since a notification promises that no earlier event is to come. A stream
+//! whose client reads nothing gives its events up, and keeps only the position of each watch.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
 
 use bytes::Bytes;
-use prost::Message;
 
+use crate::client::watches::delivery::{Delivery, Filter, Pages, Response};
+use crate::client::watches::events::{Encoding, EventPage};
 use crate::job::{Reply, Summary};
+use crate::mutants::{Mutant, active};
 use crate::protocol::keys::{KeyRange, NO_END};
-use crate::protocol::messages::watch::{Event, WatchCreateRequest, WatchResponse, event_kind};
+use crate::protocol::messages::watch::{WatchCreateRequest, WatchResponse, event_kind};
 
-/// A stream with more unsent bytes takes no further events. Its watches fall behind, and catch up when it has room.
-const QUEUED_BYTES_MAX: usize = 1 << 20;
-/// A watch that asks for fragments gets responses of about this size.
-const FRAGMENT_BYTES: usize = 1 << 20;
+/// A stream that keeps more bytes in memory, shared or not, takes no further events. Its watches fall behind.
+const QUEUED_BYTES_MAX: usize = 4 << 20;
+/// A watch catches up while its stream keeps less than this. Nobody shares the pages that it reads.
+const CATCH_UP_BYTES_MAX: usize = 256 << 10;
 /// The memory of a watch beside its keys, and of a queued response beside its bytes.
 const WATCH_BYTES: usize = 400;
-const RESPONSE_BYTES: usize = 64;
+const RESPONSE_BYTES: usize = 96;
 
 /// The `watch_id` of a response that is about no watch, or about all of the stream.
 pub(super) const NO_WATCH: i64 = -1;
 
 #[derive(Debug)]
 pub(super) struct Watch {
-    pub keys: KeyRange,
+    pub filter: Arc<Filter>,
     /// The `start_revision` of its request.
     pub start_revision: i64,
     /// It has got all events before this revision. If it is up to date, it has also got all up to the hub's revision.
     pub next_revision: i64,
-    /// The bucket's floor at its creation. As in etcd, the events at that revision have no previous values, which is
-    /// how Kubernetes finds out that it has begun too early.
-    floor: i64,
-    pub wants_previous: bool,
     pub wants_progress: bool,
-    wants_fragments: bool,
-    drops_puts: bool,
-    drops_deletions: bool,
     /// It has got no event since the last round of progress notifications.
     pub is_quiet: bool,
+}
+
+#[derive(Debug)]
+enum Queued {
+    /// A watch was created or has ended.
+    Notice(Reply),
+    Progress {
+        watch_id: i64,
+        revision: i64,
+    },
+    /// With the bytes of its pages, unless the entry after it has the same.
+    Events(Delivery, usize),
 }
 
 #[derive(Debug, Default)]
@@ -51,8 +60,11 @@ pub(super) struct Stream {
     next_id: i64,
     /// The highest revision that a response has named. A progress notification must not take the client back.
     pub highest_revision: i64,
-    queue: VecDeque<Reply>,
-    queued_bytes: usize,
+    /// It has given its events up, and its client has asked for nothing since.
+    is_stalled: bool,
+    queue: VecDeque<Queued>,
+    /// The bytes of the pages that the queue keeps.
+    pages_bytes: usize,
     watches_bytes: usize,
 }
 
@@ -60,44 +72,32 @@ impl Watch {
     pub(super) fn new(request: &WatchCreateRequest, bucket: &Summary) -> Self {
         let keys = KeyRange::new(&request.key, &request.range_end);
         let start = if keys.start.is_empty() { NO_END } else { &keys.start };
-        Self {
+        let filter = Filter {
             // These are copied, or they would keep the whole request in memory.
             keys: KeyRange {
                 start: Bytes::copy_from_slice(start),
                 end: Bytes::copy_from_slice(&keys.end),
             },
+            floor: bucket.floor,
+            wants_previous: request.prev_kv,
+            wants_fragments: request.fragment,
+            drops_puts: request.filters.contains(&event_kind::PUT),
+            drops_deletions: request.filters.contains(&event_kind::DELETE),
+        };
+        Self {
+            filter: Arc::new(filter),
             start_revision: request.start_revision,
             next_revision: match request.start_revision {
                 0 => bucket.revision + 1,
                 named => named,
             },
-            floor: bucket.floor,
-            wants_previous: request.prev_kv,
             wants_progress: request.progress_notify,
-            wants_fragments: request.fragment,
-            drops_puts: request.filters.contains(&event_kind::PUT),
-            drops_deletions: request.filters.contains(&event_kind::DELETE),
             is_quiet: true,
         }
     }
 
-    /// The event as this watch gets it; `None` if it is filtered out.
-    pub(super) fn select(&self, event: &Event) -> Option<Event> {
-        let is_dropped = match event.kind {
-            event_kind::DELETE => self.drops_deletions,
-            _ => self.drops_puts,
-        };
-        let has_previous = self.wants_previous && event.kv.as_ref().is_some_and(|kv| kv.mod_revision > self.floor);
-        let previous = if has_previous { event.prev_kv.as_ref() } else { None };
-        (!is_dropped).then(|| Event {
-            kind: event.kind,
-            kv: event.kv.clone(),
-            prev_kv: previous.cloned(),
-        })
-    }
-
     fn bytes(&self) -> usize {
-        WATCH_BYTES + self.keys.start.len() + self.keys.end.len()
+        WATCH_BYTES + self.filter.keys.start.len() + self.filter.keys.end.len()
     }
 }
 
@@ -124,64 +124,130 @@ impl Stream {
     }
 
     pub(super) fn has_room(&self) -> bool {
-        self.queued_bytes < QUEUED_BYTES_MAX
+        !self.is_stalled && self.queued_bytes() < QUEUED_BYTES_MAX
     }
 
+    /// As [`Self::has_room`], but all watches of a stream get the pages that one of them has got.
+    pub(super) fn has_room_for(&self, pages: &Pages) -> bool {
+        self.has_room() || self.ends_with(pages)
+    }
+
+    pub(super) fn may_catch_up(&self) -> bool {
+        !self.is_stalled && self.queued_bytes() < CATCH_UP_BYTES_MAX
+    }
+
+    pub(super) fn has_events(&self) -> bool {
+        self.pages_bytes > 0
+    }
+
+    /// The memory of the stream alone, without the pages.
     pub(super) fn held_bytes(&self) -> usize {
-        self.queued_bytes + self.watches_bytes
+        self.queue.len() * RESPONSE_BYTES + self.watches_bytes
+    }
+
+    fn queued_bytes(&self) -> usize {
+        self.queue.len() * RESPONSE_BYTES + self.pages_bytes
+    }
+
+    pub(super) fn ends_with(&self, pages: &Pages) -> bool {
+        matches!(self.queue.back(), Some(Queued::Events(last, _)) if Arc::ptr_eq(&last.pages, pages))
     }
 
     pub(super) fn push(&mut self, revision: i64, response: &WatchResponse) {
-        let reply = Reply::new(revision, response);
         self.highest_revision = self.highest_revision.max(revision);
-        self.queued_bytes += reply.body.len() + RESPONSE_BYTES;
-        self.queue.push_back(reply);
+        self.queue.push_back(Queued::Notice(Reply::new(revision, response)));
     }
 
-    /// Queues events of whole revisions for a watch.
-    pub(super) fn push_events(&mut self, watch_id: i64, revision: i64, events: Vec<Event>) {
+    /// Queues a watch's events among the pages, which hold the first to the last of these revisions.
+    pub(super) fn push_events(&mut self, watch_id: i64, pages: &Pages, [first, last]: [i64; 2]) {
         let Some(watch) = self.watches.get_mut(&watch_id) else {
             return;
         };
-        if events.is_empty() {
+        let revisions = [first.max(watch.next_revision), last];
+        let Some(delivery) = Delivery::new(watch_id, &watch.filter, pages, revisions) else {
             return;
-        }
+        };
         watch.is_quiet = false;
-        let bytes_max = if watch.wants_fragments {
-            FRAGMENT_BYTES
-        } else {
-            usize::MAX
-        };
-        let mut response = WatchResponse {
-            watch_id,
-            fragment: true,
-            ..WatchResponse::default()
-        };
-        let mut bytes = 0;
-        for event in events {
-            bytes += event.encoded_len();
-            if bytes > bytes_max && !response.events.is_empty() {
-                self.push(revision, &response);
-                response.events.clear();
-                bytes = event.encoded_len();
+        self.highest_revision = self.highest_revision.max(last);
+        let is_shared = self.ends_with(pages);
+        let bytes = match self.queue.back_mut() {
+            Some(Queued::Events(_, bytes)) if is_shared => std::mem::take(bytes),
+            _ => {
+                let bytes = pages.iter().map(EventPage::bytes).sum();
+                self.pages_bytes += bytes;
+                bytes
             }
-            response.events.push(event);
-        }
-        response.fragment = false;
-        self.push(revision, &response);
+        };
+        self.queue.push_back(Queued::Events(delivery, bytes));
     }
 
     pub(super) fn push_progress(&mut self, watch_id: i64, revision: i64) {
-        let response = WatchResponse {
-            watch_id,
-            ..WatchResponse::default()
-        };
-        self.push(revision, &response);
+        self.highest_revision = self.highest_revision.max(revision);
+        self.queue.push_back(Queued::Progress { watch_id, revision });
     }
 
-    pub(super) fn pop(&mut self) -> Option<Reply> {
-        let reply = self.queue.pop_front()?;
-        self.queued_bytes -= reply.body.len() + RESPONSE_BYTES;
-        Some(reply)
+    /// See [`Delivery::prepare`].
+    pub(super) fn prepare(&mut self, encoding: Encoding) -> bool {
+        match self.queue.front_mut() {
+            Some(Queued::Events(delivery, _)) => delivery.prepare(encoding),
+            _ => false,
+        }
+    }
+
+    pub(super) fn pop(&mut self, encoding: Encoding) -> Option<Response> {
+        self.is_stalled = false;
+        let reply = match self.queue.pop_front()? {
+            Queued::Notice(reply) => reply,
+            Queued::Progress { watch_id, revision } => {
+                let response = WatchResponse {
+                    watch_id,
+                    ..WatchResponse::default()
+                };
+                Reply::new(revision, &response)
+            }
+            Queued::Events(mut delivery, bytes) => {
+                let (response, has_more) = delivery.next(encoding);
+                if has_more {
+                    self.queue.push_front(Queued::Events(delivery, bytes));
+                } else {
+                    self.pages_bytes -= bytes;
+                }
+                return Some(response);
+            }
+        };
+        let events = Vec::new();
+        Some(Response { reply, events })
+    }
+
+    /// Drops the queued events, and the progress that they precede. Only the rest of a fragment stays. Returns the
+    /// revision at which each watch must go on, and that of a dropped answer to a progress request.
+    pub(super) fn shed(&mut self) -> (BTreeMap<i64, i64>, Option<i64>) {
+        let mut positions = BTreeMap::new();
+        let mut asked_at = None;
+        self.is_stalled = true;
+        self.pages_bytes = 0;
+        self.queue.retain_mut(|queued| match queued {
+            Queued::Notice(_) => true,
+            Queued::Progress { .. } if active(Mutant::ProgressOutlastsShedding) => true,
+            Queued::Progress { watch_id, revision } => {
+                if *watch_id == NO_WATCH {
+                    asked_at = Some(*revision);
+                }
+                false
+            }
+            Queued::Events(delivery, bytes) if delivery.is_within_revision() => {
+                *bytes = delivery.pages.iter().map(EventPage::bytes).sum();
+                self.pages_bytes += *bytes;
+                true
+            }
+            Queued::Events(delivery, _) => {
+                let watch = self.watches.get(&delivery.watch_id);
+                if watch.is_some_and(|watch| Arc::ptr_eq(&watch.filter, &delivery.filter)) {
+                    positions.entry(delivery.watch_id).or_insert(delivery.next_revision);
+                }
+                false
+            }
+        });
+        (positions, asked_at)
     }
 }

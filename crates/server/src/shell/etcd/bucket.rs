@@ -116,6 +116,7 @@ impl Bucket {
         Encoded {
             front: reply.header_field(&self.sender),
             rest: reply.body,
+            events: Vec::new(),
         }
     }
 

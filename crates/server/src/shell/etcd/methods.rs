@@ -123,8 +123,8 @@ fn range_stream(bucket: Bucket, ranging: Ranging, guard: Guard, held: Held) -> A
             let range_response = Some(part);
             let rest = RangeStreamResponse { range_response }.encode_to_vec().into();
             Encoded {
-                front: Vec::new(),
                 rest,
+                ..Encoded::default()
             }
         };
         loop {

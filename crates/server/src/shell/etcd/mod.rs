@@ -3,6 +3,7 @@
 
 mod alarms;
 mod bucket;
+mod chunk;
 mod cluster;
 mod connection;
 mod guard;
@@ -73,7 +74,7 @@ pub async fn serve(shard: &Rc<Shard>, stream: Stream, client: &Rc<Client>, port:
     });
     let mut builder = auto::Builder::new(LocalTasks);
     // `Client` enforces the timeouts.
-    (builder.http1().header_read_timeout(None).max_headers(64)).max_buf_size(2 * HEAD_BYTES_MAX as usize);
+    (builder.http1().header_read_timeout(None).max_headers(64).writev(true)).max_buf_size(2 * HEAD_BYTES_MAX as usize);
     (builder.http2().max_concurrent_streams(STREAMS_MAX))
         .max_header_list_size(HEAD_BYTES_MAX)
         // A client may cancel every request that it has under way. hyper's default would end its connection for that.

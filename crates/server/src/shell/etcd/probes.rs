@@ -6,7 +6,6 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::stream::try_unfold;
 use http::{Response, Uri};
@@ -146,6 +145,6 @@ fn watch(connection: Rc<Connection>, service: Service) -> Answer {
 fn encoded(response: HealthCheckResponse) -> Encoded {
     Encoded {
         front: response.encode_to_vec(),
-        rest: Bytes::new(),
+        ..Encoded::default()
     }
 }

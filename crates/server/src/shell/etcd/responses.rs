@@ -6,7 +6,7 @@ use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll, ready};
 
-use bytes::Bytes;
+use bytes::{Buf, Bytes};
 use futures_util::StreamExt;
 use futures_util::stream::LocalBoxStream;
 use http::header::CONTENT_TYPE;
@@ -17,20 +17,26 @@ use torc_etcd::protocol::grpc;
 use torc_etcd::protocol::methods::Method;
 use torc_etcd::{Error, Result};
 
+use super::chunk::Chunk;
 use super::connection::{Connection, Held, Transfer};
 use super::requests::Codec;
 
 /// A response is handed to hyper in pieces of this size, so that it stays counted until the client has read it.
 const PIECE_BYTES: usize = 64 << 10;
+/// A response with more bytes of events shares them with others. A shorter one is copied, so that it keeps no page.
+const COPIED_BYTES_MAX: usize = 1 << 20;
 const GRPC: HeaderValue = HeaderValue::from_static("application/grpc");
 const JSON: HeaderValue = HeaderValue::from_static("application/json");
 const GRPC_STATUS: HeaderName = HeaderName::from_static("grpc-status");
 const GRPC_MESSAGE: HeaderName = HeaderName::from_static("grpc-message");
 
 /// An encoded response, in two parts so that the second need not be copied.
+#[derive(Default)]
 pub struct Encoded {
     pub front: Vec<u8>,
     pub rest: Bytes,
+    /// The events of a watch, in the call's codec. They are counted where they are shared.
+    pub events: Vec<Bytes>,
 }
 
 /// What a method answers.
@@ -48,13 +54,13 @@ pub struct Responses {
     trailers: Option<HeaderMap>,
     /// The length of a body that is known from the start, and has no trailers.
     length: Option<u64>,
-    held: Option<Held>,
+    held: Option<Rc<Held>>,
 }
 
 impl Responses {
     pub fn of(connection: &Rc<Connection>, codec: Codec, method: Method, answer: Answer) -> Response<Self> {
         let mut body = Self {
-            held: Some(Held::new(connection)),
+            held: Some(Rc::new(Held::new(connection))),
             ..Self::default()
         };
         match answer {
@@ -99,37 +105,59 @@ impl Responses {
         self.pieces.iter().map(Bytes::len).sum()
     }
 
-    fn push(&mut self, Encoded { front, rest }: Encoded, codec: Codec, method: Method) -> Result<()> {
+    fn push(&mut self, encoded: Encoded, codec: Codec, method: Method) -> Result<()> {
+        let Encoded {
+            front,
+            rest,
+            mut events,
+        } = encoded;
+        let events_bytes: usize = events.iter().map(Bytes::len).sum();
         match codec {
             Codec::Grpc => {
-                let prefix = grpc::prefix(front.len() + rest.len())?;
+                let prefix = grpc::prefix(front.len() + rest.len() + events_bytes)?;
                 if rest.len() <= PIECE_BYTES {
                     self.pieces.push_back([&prefix[..], &front, &rest].concat().into());
                 } else {
                     self.pieces.extend([[&prefix[..], &front].concat().into(), rest]);
                 }
+                self.pieces.extend(events);
             }
             Codec::Json => {
-                let response = method.response_as_json([&front[..], &rest].concat().into())?;
-                self.pieces.push_back(match method.is_bidirectional() {
-                    true => format!("{}\n", json!({"result": response})).into(),
-                    false => response.to_string().into(),
-                });
+                let mut text = method
+                    .response_as_json([&front[..], &rest].concat().into())?
+                    .to_string();
+                if let Some(first) = events.first_mut() {
+                    first.advance(",".len());
+                    text.pop();
+                    self.pieces.push_back(format!(r#"{{"result":{text},"events":["#).into());
+                    self.pieces.extend(events);
+                    self.pieces.push_back(Bytes::from_static(b"]}}\n"));
+                } else if method.is_bidirectional() {
+                    self.pieces.push_back(format!("{{\"result\":{text}}}\n").into());
+                } else {
+                    self.pieces.push_back(text.into());
+                }
             }
         }
+        let is_shared = events_bytes > COPIED_BYTES_MAX;
+        if events_bytes > 0 && !is_shared {
+            self.pieces = [self.pieces.make_contiguous().concat().into()].into();
+        }
         if let Some(held) = &self.held {
-            held.hold(self.unsent_bytes());
-            // A watcher may read as late as it likes. It falls behind, and holds no more than it has.
-            held.enter((self.unsent_bytes() > PIECE_BYTES && method != Method::Watch).then_some(Transfer::Reading));
+            held.hold(self.unsent_bytes() - if is_shared { events_bytes } else { 0 });
+            // A watcher may read as late as it likes, unless it keeps a large revision in memory.
+            let is_timed = is_shared || (self.unsent_bytes() > PIECE_BYTES && method != Method::Watch);
+            held.enter(is_timed.then_some(Transfer::Reading));
         }
         Ok(())
     }
 
-    fn pop(&mut self) -> Option<Bytes> {
-        // Some clients of the gateway take each chunk of HTTP/1.1 for one response.
-        let is_whole = matches!(self.stream, Some((_, Codec::Json, _)));
+    fn pop(&mut self) -> Option<Chunk> {
+        if matches!(self.stream, Some((_, Codec::Json, _))) && !self.pieces.is_empty() {
+            return Some(Chunk::of(std::mem::take(&mut self.pieces), self.held.clone()));
+        }
         let piece = match self.pieces.front_mut() {
-            Some(long) if long.len() > PIECE_BYTES && !is_whole => Some(long.split_to(PIECE_BYTES)),
+            Some(long) if long.len() > PIECE_BYTES => Some(long.split_to(PIECE_BYTES)),
             Some(_) | None => self.pieces.pop_front(),
         };
         match (&self.held, &piece) {
@@ -141,7 +169,7 @@ impl Responses {
             }
             (None, _) => {}
         }
-        piece
+        piece.map(Chunk::from)
     }
 
     fn end(&mut self, codec: Codec, error: Option<Error>) {
@@ -158,13 +186,13 @@ impl Responses {
 }
 
 impl Body for Responses {
-    type Data = Bytes;
+    type Data = Chunk;
     type Error = Infallible;
 
     fn poll_frame(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
-    ) -> Poll<Option<std::result::Result<Frame<Bytes>, Infallible>>> {
+    ) -> Poll<Option<std::result::Result<Frame<Chunk>, Infallible>>> {
         loop {
             if let Some(piece) = self.pop() {
                 return Poll::Ready(Some(Ok(Frame::data(piece))));

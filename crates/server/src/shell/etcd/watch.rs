@@ -3,18 +3,20 @@
 
 use std::collections::btree_map::Entry;
 use std::convert::Infallible;
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::rc::Rc;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures_util::{Stream, StreamExt};
 use http::HeaderMap;
 use prost::Message;
-use tokio::task::{AbortHandle, spawn_local};
+use tokio::task::{AbortHandle, spawn_local, yield_now};
 use tokio::time::{Instant, sleep};
-use torc_etcd::client::{Hub, StreamId};
+use torc_etcd::client::{Encoding, Hub, StreamId};
 use torc_etcd::protocol::messages::watch::WatchRequest;
 use torc_etcd::{Code, Error, Result, Summary};
 
@@ -23,6 +25,7 @@ use super::connection::{Connection, Held};
 use super::guard::Guard;
 use super::requests::Requests;
 use super::responses::{Answer, Encoded};
+use crate::shell::clients::MemoryShare;
 use crate::shell::shards::etcd_hub::{EtcdHub, Signals};
 use crate::shell::shared::Stage;
 
@@ -31,6 +34,13 @@ const WAIT_MS: u64 = 500;
 /// How long the bucket may have no leader before the streams that require one end: longer than a few elections.
 const SILENCE_MAX: Duration = Duration::from_secs(10);
 const AGAIN_AFTER: Duration = Duration::from_millis(100);
+/// A stream sheds its events if its client takes none for so long, or for a tenth of that while memory is short.
+const STALL_TIME: Duration = Duration::from_secs(1);
+/// A stream lets other tasks run after so many responses, or bytes of events.
+const TURN_RESPONSES: usize = 256;
+const TURN_BYTES: usize = 256 << 10;
+/// Only one watch of a thread at a time may catch up with more of a revision than this.
+const BEGUN_BYTES_MAX: usize = 2 << 20;
 
 /// One stream, as both of its tasks see it.
 struct Watching {
@@ -45,6 +55,9 @@ struct Watching {
 struct Sent {
     watching: Rc<Watching>,
     task: AbortHandle,
+    encoding: Encoding,
+    /// What it has sent since it last yielded.
+    turn_bytes: usize,
 }
 
 pub async fn open(
@@ -71,8 +84,18 @@ pub async fn open(
         signals,
         held: Held::new(connection),
     });
-    let task = spawn_local(Rc::clone(&watching).run(guard, requests)).abort_handle();
-    Ok(Answer::Stream(Sent { watching, task }.boxed_local()))
+    let encoding = if requests.is_json() {
+        Encoding::Json
+    } else {
+        Encoding::Protobuf
+    };
+    let sent = Sent {
+        task: spawn_local(Rc::clone(&watching).run(guard, requests)).abort_handle(),
+        watching,
+        encoding,
+        turn_bytes: 0,
+    };
+    Ok(Answer::Stream(sent.boxed_local()))
 }
 
 async fn hub_of(bucket: &Bucket, requires_leader: bool) -> Result<Rc<EtcdHub>> {
@@ -84,7 +107,8 @@ async fn hub_of(bucket: &Bucket, requires_leader: bool) -> Result<Rc<EtcdHub>> {
     Ok(Rc::clone(match hubs.borrow_mut().entry(bucket.id) {
         Entry::Occupied(known) => known.into_mut(),
         Entry::Vacant(vacant) => {
-            let hub = vacant.insert(Rc::new(EtcdHub::after(revision)));
+            let share = MemoryShare::new(Arc::clone(&bucket.shard.shared.clients));
+            let hub = vacant.insert(Rc::new(EtcdHub::after(revision, share)));
             spawn_local(follow(bucket.for_node(), Rc::clone(hub)));
             hub
         }
@@ -151,6 +175,7 @@ impl Watching {
             () = self.bucket.shard.shared.reached(Stage::Closed) => Err(Error::STOPPED),
             ended = self.serve(requests) => ended,
             ended = self.catch_up() => ended,
+            ended = self.shed_when_stalled() => ended,
         };
         self.signals.end(error);
     }
@@ -187,9 +212,22 @@ impl Watching {
         let readers = self.bucket.shard.hubs.readers(self.bucket.id);
         loop {
             let mut next = Some(self.when(|hub| hub.next_catch_up(self.id)).await);
+            let mut large_turn = None;
             while let Some(mut catch_up) = next.take() {
+                if large_turn.is_none() && catch_up.begun_bytes() > BEGUN_BYTES_MAX {
+                    // What it has begun is dropped if it must wait, or all that wait would hold so much.
+                    let large_revision = &self.bucket.shard.hubs.large_revision;
+                    large_turn = large_revision.try_lock().ok();
+                    if large_turn.is_none() {
+                        drop(catch_up);
+                        large_turn = Some(large_revision.lock().await);
+                        next = self.hub.with(|hub| hub.next_catch_up(self.id));
+                        continue;
+                    }
+                }
                 let turn = readers.acquire().await;
-                while self.bucket.shard.shared.clients.memory_budget.left() == 0 {
+                // Catching up leaves half of the memory to requests. A revision that is begun must end.
+                while catch_up.begun_bytes() == 0 && self.is_memory_short() {
                     sleep(AGAIN_AFTER).await;
                 }
                 let reply = self.bucket.read(catch_up.job(), 0).await;
@@ -199,6 +237,25 @@ impl Watching {
                     Err(error) if is_passing(&error) => sleep(AGAIN_AFTER).await,
                     Err(error) => return Err(error),
                 }
+            }
+        }
+    }
+
+    fn is_memory_short(&self) -> bool {
+        let budget = &self.bucket.shard.shared.clients.memory_budget;
+        budget.left() < budget.taken() && self.hub.with(|hub| hub.shared_bytes()) > BEGUN_BYTES_MAX
+    }
+
+    async fn shed_when_stalled(&self) -> Result<Infallible> {
+        loop {
+            self.when(|hub| hub.has_events(self.id).then_some(())).await;
+            let reads = self.signals.reads.get();
+            sleep(STALL_TIME / 10).await;
+            if !self.is_memory_short() {
+                sleep(STALL_TIME * 9 / 10).await;
+            }
+            if self.signals.reads.get() == reads {
+                self.hub.with(|hub| hub.shed(self.id));
             }
         }
     }
@@ -220,21 +277,33 @@ impl Stream for Sent {
     type Item = Result<Encoded>;
 
     fn poll_next(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        let this = self.get_mut();
         let Watching {
             bucket,
             hub,
             id,
             signals,
             held,
-        } = &*self.watching;
+        } = &*this.watching;
+        signals.reads.update(|reads| reads + 1);
         if *signals.ending.borrow() == Some(REPLACED) {
             hub.with(|hub| hub.end_all(*id));
         } else if let Some(error) = signals.ending.take() {
             // What is still queued is dropped: the client may no longer see it, or resumes after its last event.
             return Poll::Ready(Some(Err(error)));
         }
-        let (had_room, reply) = hub.with(|hub| (hub.has_room(*id), hub.pop(*id)));
-        let Some(reply) = reply else {
+        if this.turn_bytes >= TURN_BYTES || hub.with(|hub| hub.prepare(*id, this.encoding)) {
+            this.turn_bytes = 0;
+            // If woken at once, the task would run again before the other sockets are polled.
+            let _ = pin!(yield_now()).poll(context);
+            return Poll::Pending;
+        }
+        let (could_catch_up, response) = hub.with(|hub| (hub.may_catch_up(*id), hub.pop_encoded(*id, this.encoding)));
+        if !could_catch_up {
+            signals.change.notify_waiters();
+        }
+        let Some(response) = response else {
+            this.turn_bytes = 0;
             signals.sender.set(Some(context.waker().clone()));
             return signals
                 .ending
@@ -242,10 +311,11 @@ impl Stream for Sent {
                 .map_or(Poll::Pending, |error| Poll::Ready(Some(Err(error))));
         };
         held.hold(hub.with(|hub| hub.held_bytes(*id)));
-        if !had_room {
-            signals.change.notify_waiters();
-        }
-        Poll::Ready(Some(Ok(bucket.encoded(reply))))
+        this.turn_bytes += TURN_BYTES / TURN_RESPONSES + response.events.iter().map(Bytes::len).sum::<usize>();
+        Poll::Ready(Some(Ok(Encoded {
+            events: response.events,
+            ..bucket.encoded(response.reply)
+        })))
     }
 }
 

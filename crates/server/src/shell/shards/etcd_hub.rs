@@ -9,8 +9,12 @@ use tokio::sync::Notify;
 use torc_etcd::Error;
 use torc_etcd::client::{Hub, StreamId};
 
+use crate::shell::clients::MemoryShare;
+
 pub struct EtcdHub {
     hub: RefCell<Hub>,
+    /// Counts the events against the clients' memory.
+    share: MemoryShare,
     pub streams: RefCell<BTreeMap<StreamId, Rc<Signals>>>,
 }
 
@@ -23,13 +27,16 @@ pub struct Signals {
     /// The stream has new responses, room for some, or watches that are behind.
     pub change: Notify,
     pub sender: Cell<Option<Waker>>,
+    /// How often the client has been ready for a response.
+    pub reads: Cell<u64>,
     /// Why the stream ends.
     pub ending: RefCell<Option<Error>>,
 }
 
 impl EtcdHub {
-    pub fn after(revision: i64) -> Self {
+    pub fn after(revision: i64, share: MemoryShare) -> Self {
         Self {
+            share,
             hub: Hub::after(revision).into(),
             streams: RefCell::default(),
         }
@@ -39,6 +46,7 @@ impl EtcdHub {
     pub fn with<T>(&self, action: impl FnOnce(&mut Hub) -> T) -> T {
         let mut hub = self.hub.borrow_mut();
         let result = action(&mut hub);
+        self.share.holds(hub.shared_bytes());
         let streams = self.streams.borrow();
         (hub.take_news().iter().filter_map(|id| streams.get(id))).for_each(|signals| signals.wake());
         result

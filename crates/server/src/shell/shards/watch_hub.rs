@@ -46,6 +46,8 @@ pub struct Hubs {
     last_number: Cell<u64>,
     readers: RefCell<BTreeMap<BucketId, Rc<Semaphore>>>,
     pub openings: Openings,
+    /// Held while a watch of etcd's API catches up with a revision of many pages.
+    pub large_revision: tokio::sync::Mutex<()>,
 }
 
 struct Hub {

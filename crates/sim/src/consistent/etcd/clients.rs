@@ -213,10 +213,10 @@ impl EtcdClients {
                 let has_failed = reply.is_err();
                 if let Some(mut catch_up) = self.watchers[watcher].on_reply(purpose, reply.ok()) {
                     let job = catch_up.job();
-                    self.watchers[watcher].read(&mut self.checker)?;
+                    self.watchers[watcher].read_unless_stalled(&mut self.checker, world.now_us)?;
                     self.send_for(watcher, Purpose::CatchUp(catch_up), job, world);
                 }
-                self.watchers[watcher].read(&mut self.checker)?;
+                self.watchers[watcher].read_unless_stalled(&mut self.checker, world.now_us)?;
                 if !has_failed && world.now_us < world.setup.hostile_us {
                     self.drive(watcher, world);
                 }

@@ -100,6 +100,9 @@ impl Watcher {
         if rng.percent(20) {
             hub.notify_progress();
         }
+        if now_us < self.stalled_until_us && rng.percent(20) {
+            hub.shed(*stream);
+        }
         let created = self.watches.iter().find(|(_, watch)| watch.is_created);
         if let Some((&id, _)) = created
             && rng.percent(5)
@@ -151,7 +154,7 @@ impl Watcher {
         match purpose {
             Purpose::Open => unreachable!("a hub is opened once"),
             Purpose::Shared => {
-                // Now and then memory is short, and only the first watch gets a copy of the events.
+                // Now and then memory is short, and a stream that holds events takes no more.
                 let bytes_max = if reply.revision % 8 == 0 { 1 } else { usize::MAX };
                 hub.on_shared(&reply, bytes_max).expect("a page can be read");
             }
@@ -178,6 +181,14 @@ impl Watcher {
             }
         }
         None
+    }
+
+    pub(super) fn read_unless_stalled(&mut self, checker: &mut Checker, now_us: u64) -> Result<(), Violation> {
+        if now_us < self.stalled_until_us {
+            Ok(())
+        } else {
+            self.read(checker)
+        }
     }
 
     /// Lets the client read and check all responses.
