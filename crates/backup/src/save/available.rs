@@ -4,6 +4,8 @@
 //!
 //! A record's name in a file is its `RecordKey` without the bucket's id, so files are in the order of the ring.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use torc_core::cluster::ring::placement_hash;
 use torc_core::model::bucket::Bucket;
@@ -11,7 +13,7 @@ use torc_core::model::causality::codec;
 use torc_core::model::command::{Command, Keys, KeysStart, KeysWant, Options};
 use torc_core::model::key::RecordKey;
 use torc_core::model::outcome::Outcome;
-use torc_core::model::quorum::QuorumSize;
+use torc_core::model::quorum::{DcId, QuorumSize};
 use twox_hash::XxHash3_128;
 
 use crate::error::{Error, Result};
@@ -36,12 +38,13 @@ struct Walk<'a> {
     last: Vec<u8>,
 }
 
-/// Like [`save`] at a quorum of all replicas. If that does not answer, or `is_partial` says so already, a quorum of
-/// this node's data centre is read, and `is_partial` is set.
+/// Like [`save`] at a quorum of all replicas. If that does not answer, or `is_partial` says so already, a quorum in
+/// one of the data centres is read, and `is_partial` is set.
 pub(super) async fn save_or_part(
     to: &Destination<'_>,
     bucket: &Bucket,
     range: usize,
+    data_centres: &BTreeSet<DcId>,
     is_partial: &mut bool,
 ) -> Result<SavedRange> {
     let why = match *is_partial {
@@ -52,11 +55,38 @@ pub(super) async fn save_or_part(
         },
     };
     *is_partial = true;
-    match save(to, bucket, range, QuorumSize::LocalQuorum).await {
+    let quorum = site_that_answers(to.worker, bucket, range, data_centres).await;
+    match save(to, bucket, range, quorum).await {
         // This data centre has no copy of some partition.
         Err(Error::Refused(text)) => Err(why.unwrap_or(Error::Unavailable(text))),
         part => part,
     }
+}
+
+/// This node's data centre, unless only another has a quorum at the start of the range.
+async fn site_that_answers(worker: &Worker, bucket: &Bucket, range: usize, all: &BTreeSet<DcId>) -> QuorumSize {
+    let start = RecordKey::range_start(bucket.id, (range as u64) << RANGE_SHIFT);
+    let in_each = all.iter().copied().map(QuorumSize::QuorumIn);
+    for quorum in [QuorumSize::LocalQuorum].into_iter().chain(in_each) {
+        if worker.succeeds(read(bucket, start.clone(), 1, quorum)).await {
+            return quorum;
+        }
+    }
+    QuorumSize::LocalQuorum
+}
+
+fn read(bucket: &Bucket, start: Bytes, records: u32, quorum: QuorumSize) -> Command {
+    Command::Keys(Keys {
+        bucket: bucket.id,
+        start: KeysStart::At(start),
+        want: KeysWant::Whole(records),
+        options: Options {
+            read: Some(quorum),
+            // A strict read counts the replicas of all data centres.
+            strict: !quorum.is_local(),
+            ..options()
+        },
+    })
 }
 
 pub(super) async fn save(
@@ -121,18 +151,8 @@ impl Walk<'_> {
         let range = self.range;
         let is_inside = |hash: u64| hash >> RANGE_SHIFT == range;
         let Some(start) = self.next.take() else { return Ok(None) };
-        let keys = Keys {
-            bucket: bucket.id,
-            start: KeysStart::At(start),
-            want: KeysWant::Whole(PAGE_RECORDS),
-            options: Options {
-                read: Some(self.quorum),
-                // A strict read counts the replicas of all data centres.
-                strict: !self.quorum.is_local(),
-                ..options()
-            },
-        };
-        let Outcome::Keys(page) = self.worker.run(&Command::Keys(keys)).await? else {
+        let read = read(bucket, start, PAGE_RECORDS, self.quorum);
+        let Outcome::Keys(page) = self.worker.run(&read).await? else {
             unreachable!("a walk is answered with keys")
         };
         self.next = (page.next).filter(|next| RecordKey::hash_from(bucket.id, next).is_some_and(is_inside));

@@ -97,8 +97,9 @@ impl BackupPlan {
         let done = job.tasks.iter().filter_map(|task| result::<CopyResult>(task).ok());
         let missing = Vec::from_iter(done.flat_map(|done| done.missing));
         let mut partial = partial_buckets(job);
+        let sites = BTreeSet::from_iter(cluster.members().map(|(_, member)| cluster.dc_of(member)));
         // A node of 0.4.0 might write the manifest, and would not mark it.
-        let may_be_partial = has_several_data_centres(cluster) && cluster.has_feature(features::RELEASE_0_5);
+        let may_be_partial = sites.len() > 1 && cluster.has_feature(features::RELEASE_0_5);
         let mut index = Index::default();
         let is_own = |id: &u32| match step {
             Step::Group(own) => *id == own,
@@ -110,7 +111,7 @@ impl BackupPlan {
                 Step::Range(range) => {
                     let mut is_partial = partial.contains(&id);
                     let saved = match may_be_partial {
-                        true => available::save_or_part(to, bucket, range, &mut is_partial).await,
+                        true => available::save_or_part(to, bucket, range, &sites, &mut is_partial).await,
                         false => available::save(to, bucket, range, QuorumSize::Quorum).await,
                     };
                     partial.extend(is_partial.then_some(id));
@@ -230,10 +231,6 @@ impl BackupPlan {
             .await;
         Ok(())
     }
-}
-
-fn has_several_data_centres(cluster: &Cluster) -> bool {
-    BTreeSet::from_iter(cluster.members().map(|(_, member)| &member.dc)).len() > 1
 }
 
 /// The buckets that some copying task has read in one data centre alone.

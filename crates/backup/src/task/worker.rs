@@ -122,6 +122,15 @@ impl Worker {
         }
     }
 
+    /// True if the command succeeds at its first try.
+    pub(crate) async fn succeeds(&self, command: Command) -> bool {
+        let (sender, outcome) = oneshot::channel();
+        drop(self.node.send((command, sender)));
+        outcome
+            .await
+            .is_ok_and(|outcome| !matches!(outcome, Outcome::Failed(_)))
+    }
+
     pub(crate) async fn call(&self, bucket: BucketId, job: Job) -> Result<Replies> {
         let is_bulk = job.may_write() && job.as_bytes().len() >= LOAD_BYTES_MIN;
         match self.run(&call(bucket, job, is_bulk)).await? {

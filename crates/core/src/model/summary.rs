@@ -15,7 +15,7 @@ use crate::base::limits::PAGE_BYTES_MAX;
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::{Hlc, Wall};
 use crate::model::bucket::StorageClass;
-use crate::model::causality::{FieldFilter, Record, codec};
+use crate::model::causality::{FieldFilter, Record, Writes, codec};
 use crate::model::key::{FIELD_PREFIX, RecordKey};
 use crate::model::keyspace::listed::listed_as;
 use crate::model::storage::{Direction, Range, ScanPage, StoreOp, StoreReply};
@@ -210,7 +210,9 @@ impl<'a> Summarizer<'a> {
     fn note_lasting(&mut self, key: &RecordKey, record: &Record) {
         let Record::Lww(record) = record else { return };
         if key.sort_key().is_empty() {
-            let last_moment = record.expires_at().map_or(u64::MAX, |at| at.0.saturating_sub(1));
+            let writers_end = record.live_writers(Hlc::ZERO, Wall(0)).map(Writes::ends_at).max();
+            let ends_at = record.expires_at().map(|at| at.max(writers_end.unwrap_or(at)));
+            let last_moment = ends_at.map_or(u64::MAX, |at| at.0.saturating_sub(1));
             let filter = FieldFilter::of(Some(record), self.ask.cleared_at(key), Wall(last_moment));
             self.head = Some((key.clone(), filter));
         }

@@ -17,6 +17,7 @@ use torc_txn::Job;
 use crate::scenarios::fixture::{BUCKET, Fixture, id};
 use crate::setup::Setup;
 use crate::setup::kinds::RunKind;
+use crate::setup::releases::ReleasePlan;
 use crate::world::World;
 use crate::world::lifecycle::Death;
 
@@ -85,6 +86,7 @@ impl Clients {
             partitions: 16,
             buckets,
             hostile_us: 3_600_000_000,
+            releases: ReleasePlan::PRESENT,
             ..Setup::draw(RunKind::RingOnly.seed(seed))
         };
         setup.network.delay_us = (50, 1_000);

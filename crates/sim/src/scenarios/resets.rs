@@ -5,9 +5,9 @@ use bytes::Bytes;
 use torc_core::base::id::BucketId;
 use torc_core::model::bucket::{Bucket, Conflict};
 use torc_core::model::causality::{Record, ShareLimits};
-use torc_core::model::command::{Command, Import, Keys, KeysStart, KeysWant, Target, ViewKey};
+use torc_core::model::command::{Clear, Command, Import, Keys, KeysStart, KeysWant, Target, ViewKey};
 use torc_core::model::keyspace::{ExpireIf, ExpiryChange, KeyView, Position, Update, Want};
-use torc_core::model::outcome::Outcome;
+use torc_core::model::outcome::{KeyItem, Outcome};
 use torc_core::model::quorum::QuorumSize::{self, All, One};
 
 use crate::scenarios::fixture::{A, B, BUCKET, Fixture, TARGET, id};
@@ -127,6 +127,36 @@ pub(crate) fn an_export_is_older_than_an_expiry(seed: u64) {
     );
 }
 
+/// A deleted share of a field has no lifetime, and must not make the field's last for ever.
+pub(crate) fn an_export_has_a_deleted_share(seed: u64) {
+    let hash = "A hincr a 1, A del, sync, B hincr a 7, B expire 30, sync";
+    play(seed, &format!("{hash}, export, wait 30, =, import, ="));
+    play(seed, &format!("{hash}, export, A del, import, = a:7, wait 30, ="));
+}
+
+/// The export comes from another cluster, in which less time has passed.
+pub(crate) fn an_import_meets_a_newer_hash(seed: u64) {
+    for older in ["A set 1", "A incr 1", "A hset a, A expire 60"] {
+        let mut source = Story::new(seed, Conflict::Merge);
+        source.play(&format!("{older}, export"));
+        let mut target = Story::new(seed, Conflict::Merge);
+        target.exported = source.exported;
+        target.play("wait 30, B hset b, sync, import, wait 60, = b:1");
+    }
+}
+
+pub(crate) fn an_export_follows_a_flush(seed: u64) {
+    let mut source = Story::new(seed, Conflict::Merge);
+    source.play("wait 30, flush, A hset a, export");
+    let mut target = Story::new(seed, Conflict::Merge);
+    target.exported = source.exported;
+    target.play("B hset b, sync, wait 60, import, = a:1 b:1");
+}
+
+pub(crate) fn a_field_outlives_the_expiry_of_its_head(seed: u64) {
+    play(seed, "A hset a, A expire 10, B hset b, wait 10, = b:1");
+}
+
 /// Of the shares that are old enough for a fold, one has a time to live and one has none.
 pub(crate) fn a_fold_meets_an_expired_share(seed: u64) {
     let shares = "A incr 1, A expire 200, B incr 10, B del, B incr 100, sync, heal, restart";
@@ -200,7 +230,8 @@ impl Story {
     /// - `A` or `B`, and a command: that replica runs it alone, unless the story has said `heal`.
     /// - `sync`: both get all records. `send`: both get the head, or the field that is named, and nothing else.
     /// - `=`: after a `sync`, the key shows what follows.
-    /// - `wait` and a number of seconds; `restart` of `A`; `export`; `import`; `import backwards`, record by record.
+    /// - `wait` and a number of seconds; `restart` of `A`; `flush`; `export`.
+    /// - `import`; `import backwards`, record by record.
     #[track_caller]
     fn play(&mut self, story: &str) {
         let mut is_healed = false;
@@ -221,12 +252,15 @@ impl Story {
                 }
                 ["sync"] => _ = self.shown(All),
                 ["send", ref field @ ..] => self.send(field.first()),
+                ["flush"] => self.flush(),
                 ["export"] => self.export(),
                 ["import", ref order @ ..] => self.import(order == ["backwards"]),
                 ["=", ref expected @ ..] => {
                     self.shown(All);
                     assert_eq!(self.shown(All), expected, "at `{step}` of: {story}");
                     assert_eq!(self.shown(One), expected, "at one replica, at `{step}` of: {story}");
+                    let listed = self.list(KeysWant::Keys(100)).len();
+                    assert_eq!(listed, expected.len().min(1), "the keys, at `{step}` of: {story}");
                 }
                 _ => panic!("there is no step `{step}`"),
             }
@@ -284,19 +318,32 @@ impl Story {
         self.fixture.pass_ms(50);
     }
 
-    fn export(&mut self) {
+    fn flush(&mut self) {
         let bucket = self.fixture.bucket;
         let options = *self.fixture.to_read(All).options().expect("a get has options");
+        let outcome = self.fixture.outcome_of(A, Command::Clear(Clear { bucket, options }));
+        assert!(!matches!(outcome, Outcome::Failed(_)), "{outcome:?}");
+    }
+
+    fn list(&mut self, want: KeysWant) -> Vec<KeyItem> {
+        let bucket = self.fixture.bucket;
+        let mut options = *self.fixture.to_read(All).options().expect("a get has options");
+        options.strict = matches!(want, KeysWant::Whole(_));
         let keys = Keys {
             bucket,
             start: KeysStart::Beginning,
-            want: KeysWant::Whole(100),
+            want,
             options,
         };
         let Outcome::Keys(page) = self.fixture.outcome_of(A, Command::Keys(keys)) else {
-            panic!("the bucket can't be exported")
+            panic!("the bucket can't be listed")
         };
-        for item in page.items {
+        page.items
+    }
+
+    fn export(&mut self) {
+        let bucket = self.fixture.bucket;
+        for item in self.list(KeysWant::Whole(100)) {
             let key = item.key;
             let sort = item.sort;
             let record = item.record.expect("an export has records").as_ref().clone();

@@ -150,7 +150,11 @@ impl Walking {
 
     /// Adds a merged range to the page; `Some` if the page ends here.
     fn add(&mut self, merged: &Merged, site: &mut Site) -> Option<OperationProgress> {
-        let wall = site.expiry_wall();
+        // A backup keeps what has expired only by the clocks of this data centre.
+        let wall = match self.want {
+            KeysWant::Whole(_) => site.collection_wall(),
+            _ => site.expiry_wall(),
+        };
         for (name, record) in &merged.records {
             if name.is_partition_head() || name.bucket() != self.bucket {
                 continue;

@@ -16,7 +16,7 @@ use crate::base::limits::CLOCK_AHEAD_MS_MAX;
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::{Hlc, Wall};
 use crate::model::bucket::Bucket;
-use crate::model::causality::{Expiry, FieldFilter, Lifetime, LwwRecord, Record};
+use crate::model::causality::{Expiry, FieldFilter, Lifetime, LwwRecord, Record, Writes};
 use crate::model::key::RecordKey;
 use crate::model::outcome::Failure;
 use crate::protocol::message::Records;
@@ -90,6 +90,8 @@ pub(crate) fn reconcile(
             head.reconcile_field(record, *lifetime, existing.as_ref(), cleared_at, bucket, site)?;
             continue;
         }
+        head.is_brought_expired = record.as_lww().is_some_and(|brought| brought.is_expired(wall));
+        head.spare_newer_fields(record, cleared_at, wall);
         if record
             .as_lww()
             .is_some_and(|brought| brought.is_visible(wall, Hlc::ZERO))
@@ -97,7 +99,6 @@ pub(crate) fn reconcile(
             head.end_expiry(bucket, site);
             existing = existing.map(|_| Arc::new(Record::Lww(head.merged.clone())));
         }
-        head.is_brought_expired = record.as_lww().is_some_and(|brought| brought.is_expired(wall));
         reconcile_one(record, existing.as_ref(), cleared_at, bucket, site)?;
         record.as_lww().iter().for_each(|brought| head.merged.merge(brought));
     }
@@ -138,6 +139,24 @@ impl ImportedHead {
     fn write(&mut self, registers: &LwwRecord) {
         self.merged.merge(registers);
         self.registers.merge(registers);
+    }
+
+    /// Leaves out a string, a counter or an expiry that is older than a field of the hash. The head's timestamp does
+    /// not tell: it lies just above what its writer has read.
+    fn spare_newer_fields(&self, record: &mut Arc<Record>, cleared_at: Hlc, wall: Wall) {
+        let brought = record.as_lww().expect("its kind was checked");
+        let lifetime = brought.lifetime();
+        let writers = || self.merged.live_writers(cleared_at, wall);
+        let is_outdated =
+            |writes: &Writes| writes.written.clock > lifetime.set_at && writes.ends_at() != lifetime.ends_at;
+        if brought.has_content() && writers().any(|writes| writes.written.clock > brought.highest()) {
+            *record = Arc::new(Record::Lww(self.merged.clone()));
+        } else if !brought.has_content() && brought.expires_at().is_some() && writers().any(is_outdated) {
+            *record = Arc::new(Record::Lww(LwwRecord {
+                expiry: Expiry::default(),
+                ..brought.clone()
+            }));
+        }
     }
 
     /// The registers that hide the fields of a key that has expired, once a new head has replaced its expiry.

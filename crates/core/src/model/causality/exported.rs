@@ -2,6 +2,7 @@
 //! stands alone: it has nothing that its head or a `FLUSHDB` hides, a head names no writers, and a field has the
 //! lifetime of its key. `cleared_at` is the clock of the partition's last `FLUSHDB`.
 
+use crate::base::id::NodeId;
 use crate::base::time::{Hlc, Wall};
 use crate::model::causality::{FieldFilter, Lifetime, LwwRecord, Observed, Step, Writes};
 
@@ -13,13 +14,33 @@ impl LwwRecord {
             return (!self.shares.is_empty()).then(|| self.without_hidden(cleared_at));
         }
         let mut record = self.spread(wall).without_hidden(cleared_at);
-        record.merge(&Self::erasure(cleared_at));
+        record.merge(&Self::erasure(record.last_cleared(cleared_at)));
         record.merge(&record.taking_expired(wall));
         if record.is_expired(wall) {
             record.merge(&record.ending_expiry(Hlc::ZERO));
         }
         record.change_observed(|observed| observed.writers.clear());
         Some(record)
+    }
+
+    /// The clock of the last write in this record that a `FLUSHDB` hides. An erasure up to the `FLUSHDB` itself would
+    /// take the older fields of the bucket that imports the record.
+    fn last_cleared(&self, cleared_at: Hlc) -> Hlc {
+        let expiry = self.expires_at().map(|_| self.expiry.timestamp.hlc);
+        let shares = self.observed_shares().iter().map(|(began, _)| began.hlc);
+        let clocks = shares.chain(expiry).chain([self.timestamp.hlc]);
+        clocks.filter(|clock| *clock <= cleared_at).max().unwrap_or_default()
+    }
+
+    /// The writes in this field that nothing has taken.
+    fn live_writes(&self) -> impl Iterator<Item = (NodeId, Hlc)> {
+        let value = (self.timestamp.dot.actor.node, self.timestamp.hlc);
+        let shares = self
+            .observed_shares()
+            .iter()
+            .filter(|(_, writes)| !writes.is_all_taken());
+        let steps = shares.map(|(began, writes)| (began.dot.actor.node, writes.written.clock));
+        steps.chain(self.has_observed_value().then_some(value))
     }
 
     /// As [`Self::exported`], for a field that shows.
@@ -41,9 +62,10 @@ impl LwwRecord {
         let lifetime = head.map(|head| {
             let head = head.spread(wall);
             let ends_at = |(node, _)| head.writer(node).map_or(Lifetime::NEVER, Writes::ends_at);
+            let lifetime = head.lifetime();
             Lifetime {
-                ends_at: self.observed_writes().map(ends_at).fold(Wall(0), Wall::max),
-                ..head.lifetime()
+                ends_at: record.live_writes().map(ends_at).max().unwrap_or(lifetime.ends_at),
+                ..lifetime
             }
         });
         let lifetime = lifetime.filter(|lifetime| lifetime.ends_at != Lifetime::NEVER);
@@ -64,7 +86,7 @@ impl LwwRecord {
     #[must_use]
     pub(crate) fn writers_under(&self, lifetime: Lifetime) -> Self {
         let mut observed = Observed::default();
-        for (node, clock) in self.observed_writes() {
+        for (node, clock) in self.live_writes() {
             observed.merge_writer(node, &Writes::under(lifetime, Step::at(clock)));
         }
         Self::of_observed(observed)

@@ -68,10 +68,14 @@ impl LwwRecord {
     /// When the last field goes that follows this head's writers; `None` if none of those can show.
     #[must_use]
     pub(crate) fn fields_end_at(&self, cleared_at: Hlc, wall: Wall) -> Option<Wall> {
-        let is_live = |writes: &&Writes| writes.written.clock > writes.gone(wall).clock.max(cleared_at);
         let head = self.spread(wall);
-        let writes = head.writers().iter().map(|writer| &writer.1);
-        writes.filter(is_live).map(Writes::ends_at).max()
+        head.live_writers(cleared_at, wall).map(Writes::ends_at).max()
+    }
+
+    /// The writers of this head whose last write is not gone.
+    pub(crate) fn live_writers(&self, cleared_at: Hlc, wall: Wall) -> impl Iterator<Item = &Writes> {
+        let writes = self.writers().iter().map(|writer| &writer.1);
+        writes.filter(move |writes| writes.written.clock > writes.gone(wall).clock.max(cleared_at))
     }
 
     /// The registers that take the writes which have expired. Only a writer that has read a quorum may store them: a

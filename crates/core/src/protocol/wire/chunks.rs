@@ -192,10 +192,7 @@ pub struct SendWindow {
 impl SendWindow {
     /// How many more bytes may be sent, apart from urgent frames.
     pub fn room(&mut self, now: Time) -> usize {
-        let span_us = QUEUE_US + 2 * self.round_trip_us_min.unwrap_or(0);
-        while (self.recent.front()).is_some_and(|(at, _)| at.0.saturating_add(span_us) < now.0) {
-            self.recent.pop_front();
-        }
+        self.forget_old(now);
         let carried = self.recent.front().map_or(0, |(_, before)| self.acknowledged - before);
         (WINDOW_BYTES_MIN + carried).saturating_sub(self.sent - self.acknowledged) as usize
     }
@@ -213,11 +210,19 @@ impl SendWindow {
         if bytes < self.acknowledged + ACKNOWLEDGED_BYTES_MIN || bytes > self.sent {
             return;
         }
+        self.forget_old(now);
         self.recent.push_back((now, self.acknowledged));
         self.acknowledged = bytes;
         if let Some((_, sent_at)) = self.timed.take_if(|(end, _)| *end <= bytes) {
             let us = now.0.saturating_sub(sent_at.0);
             self.round_trip_us_min = Some(self.round_trip_us_min.map_or(us, |least| least.min(us)));
+        }
+    }
+
+    fn forget_old(&mut self, now: Time) {
+        let span_us = QUEUE_US + 2 * self.round_trip_us_min.unwrap_or(0);
+        while (self.recent.front()).is_some_and(|(at, _)| at.0.saturating_add(span_us) < now.0) {
+            self.recent.pop_front();
         }
     }
 }

@@ -85,12 +85,20 @@ fn not_rescued(shell: &Shell, group: &StoppedGroup, reason: SkipReason) -> Strin
         Some(slots) => format!("The group of slots {slots} of bucket '{}'", group.bucket),
         None => format!("Bucket '{}'", group.bucket),
     };
+    let ring = shell.shared.ring();
+    let bucket = ring.catalog().named(&group.bucket);
+    let has_no_node = bucket.is_some_and(|bucket| ring.cluster().copies_possible(bucket.id) == 0);
     match reason {
+        SkipReason::Impossible(_) if has_no_node => format!(
+            "{subject} is not rescued, because its placement names no data centre that is left. Give it another with \
+             `torc bucket set {} --placement`.",
+            group.bucket
+        ),
         SkipReason::NotAgreed => format!("{subject} is not rescued: 'buckets' does not name it."),
         SkipReason::Refused(refusal) => format!("{subject} is not rescued: {}.", Problem::from(refusal).message),
         SkipReason::Impossible(why) => {
             let whom = match why {
-                NoRescue::Unheard(node) => format!(" That node is {}.", name(&shell.shared.ring(), node)),
+                NoRescue::Unheard(node) => format!(" That node is {}.", name(&ring, node)),
                 NoRescue::NotNeeded => String::new(),
             };
             format!("{subject} is not rescued, because {why}.{whom}")

@@ -92,6 +92,29 @@ fn the_surviving_site_makes_a_partial_backup() {
 
 #[test]
 #[ignore = "slow: cargo xtask ci slow-tests"]
+fn a_site_without_copies_backs_up_those_of_another() {
+    let mut cluster = Cluster::configure(&Settings::default());
+    let folder = cluster.dir.path().join("backups");
+    std::fs::create_dir(&folder).expect("a folder");
+    for (at, node) in cluster.nodes.iter().enumerate() {
+        node.set("dc", &format!("\"dc{at}\""));
+        node.set("backup.to", &format!("{folder:?}"));
+        node.set("backup.patience_seconds", "3");
+    }
+    cluster.start_all();
+    run(&cluster, "bucket create m --conflict merge --placement dc0=1,dc1=1");
+    run(&cluster, "cluster wait");
+    say(&mut using(&cluster[0], "m"), "INCRBY n 5");
+    cluster.await_voters();
+    cluster[1].kill();
+    eventually("the rest has a leader", WAIT, || {
+        cluster[0].json("/v1/status")["group"]["has_majority"] == true
+    });
+    assert!(run(&cluster, "backup now").contains("it has m as one data centre held them"));
+}
+
+#[test]
+#[ignore = "slow: cargo xtask ci slow-tests"]
 fn pinned_buckets_stay_when_a_site_joins_and_the_others_are_named() {
     let mut cluster = Cluster::start(&Settings {
         top: "partitions = 4",

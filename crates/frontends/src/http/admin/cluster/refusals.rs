@@ -119,8 +119,11 @@ pub(super) fn group_words(cluster: &Cluster, liveness: &LivenessView) -> Option<
 pub(super) fn obstacle_words(cluster: &Cluster, obstacle: Obstacle) -> Blocked {
     match obstacle {
         Obstacle::TooFewNodes { wanted, left } => {
+            let is_short = |bucket: &Bucket| cluster.copies_possible(bucket.id) == left && left < wanted;
+            // A leave that is refused has changed nothing, so no bucket is short yet.
+            let is_any_short = cluster.buckets().any(|(bucket, _)| is_short(bucket));
             let name_if_meant = |(bucket, _): &(Bucket, _)| match cluster.wanted_by(bucket.id)? {
-                its if its.copies() != wanted => None,
+                its if its.copies() != wanted || (is_any_short && !is_short(bucket)) => None,
                 // Any node could hold this bucket's replicas, so if no node is left, the message does not single it
                 // out.
                 Wanted::Copies(_) if left == 0 => None,
