@@ -84,6 +84,14 @@ groups:
           summary: "a bucket's local quorum needs all its replicas in a data centre, so one dead node fails requests{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
           action: "Give it three copies in each data centre that uses it: `torc bucket set BUCKET --placement DC=3,...`."
           manual: "docs/operations/data-centres.md#place-the-buckets"
+      - alert: TorcQuotaNear
+        expr: torc_finding{finding="quota_near"} > 0
+        for: 5m
+        labels: { severity: ticket, finding: quota_near }
+        annotations:
+          summary: "{{ $labels.instance }}: a bucket or a table uses over four fifths of its bytes_max or its requests_max{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
+          action: "Raise the quota with `torc bucket set`, or find the busy client with `torc top`."
+          manual: "docs/operations/sharing.md#quotas"
       - alert: TorcGroupWithoutMajority
         expr: torc_finding{finding="no_majority"} > 0
         for: 5m

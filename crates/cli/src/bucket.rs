@@ -10,18 +10,20 @@ use indicatif::HumanBytes;
 use serde_json::{Value, json};
 use torc_core::base::limits::{GROUPS_MAX, REPLICAS_MAX};
 use torc_core::model::bucket::{Eviction, TABLES_BUCKET};
-use torc_frontends::http::api::{BucketMode, BucketSettings, BucketView, BucketsView, ChangeBody, PlacementView, Ttl};
+use torc_frontends::http::api::{
+    AccountsView, BucketMode, BucketSettings, BucketView, BucketsView, ChangeBody, PlacementView, Ttl,
+};
 use torc_host::config::ByteSize;
 use torc_host::escaping::one_line;
 
 use crate::client::paths::bucket_path;
-use crate::cluster;
 use crate::failure::{Failure, Intent};
 use crate::flags::consent::Consent;
 use crate::flags::values;
 use crate::session::buckets::read;
 use crate::session::{Session, dynamodb, typed};
 use crate::terminal::{note, print_line, shown};
+use crate::{cluster, top};
 
 /// `torc bucket`.
 #[derive(Debug, Subcommand)]
@@ -77,10 +79,13 @@ pub struct Settings {
     /// Most siblings that a put may leave [new buckets: 100]
     #[arg(long, value_name = "COUNT")]
     siblings_max: Option<u32>,
-    /// Size of a consistent bucket, such as 10GiB; 0 for no limit [new buckets: 0]
+    /// Size of the bucket or table, such as 10GiB; 0 for no limit [new buckets: 0]
     #[arg(long, value_name = "SIZE", value_parser = ByteSize::parse)]
     bytes_max: Option<ByteSize>,
-    /// Which keys are evicted at that size, as Redis's maxmemory-policy [new buckets: noeviction]
+    /// Most requests in a second for the bucket or table, at all nodes together; 0 for no limit [new buckets: 0]
+    #[arg(long, value_name = "COUNT")]
+    requests_max: Option<u32>,
+    /// Which keys a consistent bucket evicts at its size, as Redis's maxmemory-policy [new buckets: noeviction]
     #[arg(long, value_name = "POLICY", value_parser = Eviction::NAMES)]
     eviction: Option<String>,
     /// Spread a consistent bucket over Raft groups that split as it grows; a number is the least that it has [new
@@ -128,6 +133,7 @@ impl Settings {
             value_bytes_max: self.value_bytes_max,
             siblings_max: self.siblings_max,
             bytes_max: self.bytes_max.map(|size| size.0),
+            requests_max: self.requests_max,
             eviction: self.eviction.clone(),
             groups: self.groups,
             api: self.api.as_deref().map(Into::into),
@@ -156,7 +162,10 @@ pub fn run(command: &BucketCommand, session: &mut Session) -> Result<(), Failure
                 return Ok(());
             }
             let all: BucketsView = typed(&answer)?;
-            print_line(&table(&all));
+            // A user without the grant `monitor` gets no accounts, nor does a node of 0.4.0 have any.
+            let is_for_person = std::io::stdout().is_terminal();
+            let accounts = is_for_person.then(|| typed(&session.json_of(top::PATH)?));
+            print_line(&table(&all, is_for_person, accounts.and_then(Result::ok).as_ref()));
             if let Some(why) = all.tables_error {
                 note(&format!("torc: warning: {why}"));
             }
@@ -175,9 +184,11 @@ pub fn run(command: &BucketCommand, session: &mut Session) -> Result<(), Failure
         }
         BucketCommand::Create(settings) => put(settings, "if-none-match", session),
         BucketCommand::Set(settings) => {
-            // No question is asked for a DynamoDB table: the node refuses to change one, and says what to use.
+            // Only a table's quota can change. The node would also take one for a table that does not exist.
             if dynamodb::named_by(&settings.name).is_none() {
                 ask_about_fewer_copies(settings, session)?;
+            } else if settings.bytes_max > Some(ByteSize(0)) || settings.requests_max > Some(0) {
+                read(&settings.name, session)?;
             }
             put(settings, "if-match", session)?;
             let moves_data = settings.n.is_some() || settings.placement.is_some();
@@ -259,15 +270,15 @@ fn put(settings: &Settings, condition: &str, session: &mut Session) -> Result<()
     Ok(())
 }
 
-/// Only a terminal gets the column `split`: scripts may take the last word of a line for its storage.
-fn table(all: &BucketsView) -> String {
+/// Only a terminal gets the columns after `storage`: scripts may take the last word of a line for that.
+fn table(all: &BucketsView, is_for_person: bool, accounts: Option<&AccountsView>) -> String {
     let mut table = Table::new();
-    let is_for_person = std::io::stdout().is_terminal();
     let columns = ["name", "mode", "conflict", "n", "r", "w", "durability", "storage"];
     let mut header = Vec::from(columns);
     if is_for_person {
         header.extend(["api", "split"]);
     }
+    header.extend(accounts.into_iter().flat_map(|_| &top::COLUMNS[..3]));
     table.load_style(TableStyle::new()).set_header(header);
     for bucket in all.buckets.iter().chain(&all.pool).chain(all.tables.iter().flatten()) {
         let name = bucket.name.as_str();
@@ -286,10 +297,18 @@ fn table(all: &BucketsView) -> String {
             storage,
         ];
         let more = [bucket.api.as_ref().map_or("-", |api| api.as_str()), split(bucket, all)];
+        let account = accounts.map(|all| all.buckets.iter().find(|account| account.name == name).cloned());
+        let mut account = account.map(Option::unwrap_or_default);
+        if let Some(account) = &mut account {
+            account.keys = bucket.items.or(account.keys);
+            account.bytes = bucket.bytes.or(account.bytes);
+        }
+        let account = account.as_ref().map(top::cells);
         let mut cells = Vec::from(cells);
         if is_for_person {
             cells.extend(more);
         }
+        cells.extend(account.iter().flat_map(|account| &account[..3]).map(String::as_str));
         table.add_row(Vec::from_iter(cells.into_iter().map(one_line)));
     }
     table.trim_fmt()

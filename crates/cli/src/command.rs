@@ -35,6 +35,8 @@ pub enum Command {
     /// Show the cluster, and change its members
     #[command(subcommand)]
     Cluster(cluster::ClusterCommand),
+    /// Show the busiest buckets, users, clients and keys of the cluster
+    Top,
     /// Create users, and change their keys and grants
     #[command(subcommand)]
     User(user::UserCommand),
@@ -81,6 +83,7 @@ pub fn run(command: Command, global: &GlobalArgs) -> anyhow::Result<ExitCode> {
         Command::List(args) => list::run(&args, &mut session),
         Command::Bucket(command) => bucket::run(&command, &mut session),
         Command::Cluster(command) => cluster::run(&command, &mut session),
+        Command::Top => crate::top::run(&mut session),
         Command::User(command) => user::run(&command, &mut session),
         Command::Tls(command) => tls::run(&command, &mut session),
         Command::Status(args) => status::run(&args, &mut session),

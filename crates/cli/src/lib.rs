@@ -23,6 +23,7 @@ mod security;
 mod session;
 pub mod setup;
 mod terminal;
+mod top;
 
 pub use security::token;
 pub use session::global_args::GlobalArgs;

@@ -98,6 +98,20 @@
 /** @typedef {{slow_ms: number, requests: SlowRequest[]}} Slow */
 
 /**
+ * @typedef {object} Account
+ * @property {string} name
+ * @property {number | null} keys
+ * @property {number | null} bytes
+ * @property {number} requests_per_second
+ * @property {number} errors_per_second
+ * @property {number} seconds_per_second
+ * @property {number} bytes_in_flight
+ */
+
+/** @typedef {{user: string, client?: string, requests_per_second: number}} Caller */
+/** @typedef {{buckets: Account[], clients: Caller[], silent?: string[]}} Accounts */
+
+/**
  * @typedef {object} Bucket
  * @property {string} name
  * @property {string} mode

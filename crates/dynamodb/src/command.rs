@@ -17,6 +17,11 @@ pub(crate) trait Command {
 
     fn mode(&self) -> Mode;
 
+    /// True if the command may add data to this table, which a full one refuses.
+    fn adds_to(&self, _table: &str) -> bool {
+        false
+    }
+
     /// The hash prefix of the first item that the command writes. Its stored reply gets the same prefix, and so lies in
     /// the same slot (range of key hashes) and Raft group as the item.
     async fn hash_prefix(&self, _bucket: &Bucket) -> HashPrefix {
@@ -68,6 +73,10 @@ macro_rules! commands {
 
             fn mode(&self) -> $crate::command::Mode {
                 match self { $(Self::$variant(command) => command.mode(),)* }
+            }
+
+            fn adds_to(&self, table: &str) -> bool {
+                match self { $(Self::$variant(command) => command.adds_to(table),)* }
             }
 
             async fn hash_prefix(

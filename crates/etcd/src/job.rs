@@ -71,7 +71,9 @@ impl Kind {
         writer.out().push(self as u8);
         put_bytes(writer.out(), &first_key[..first_key.len().min(KEY_BYTES_MAX)]);
         writer.out().extend_from_slice(request);
-        declared(writer.finish())
+        // A quota must not end leases, nor stop the reader that all watches share.
+        let is_exempt = matches!(self, Self::Summary | Self::Events | Self::LeaseKeepAlive | Self::Load);
+        declared(writer.finish()).counting((!is_exempt).into())
     }
 }
 

@@ -30,6 +30,11 @@ impl Language for Etcd {
 
     async fn run(self: Rc<Self>, tx: Rc<Tx>, job: &Job) -> torc_txn::Result<()> {
         let (kind, request) = job::parts_of(job).ok_or(torc_txn::Error::Malformed)?;
+        if tx.is_sampled()
+            && let Some(key) = job.first_key()
+        {
+            tx.sample_key(&key);
+        }
         let mut reply = Vec::new();
         if let Err(error) = tx.operation(perform(&tx, kind, request, &mut reply)).await {
             report_damage(&tx, &error);

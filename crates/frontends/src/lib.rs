@@ -10,6 +10,7 @@ mod errors;
 pub mod findings;
 pub mod http;
 pub mod memcached;
+mod quotas;
 pub mod requests;
 pub mod resp;
 

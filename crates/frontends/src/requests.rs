@@ -210,6 +210,11 @@ impl Verdict {
             }
             _ => return Self::Done,
         };
+        Self::of_failure(failure)
+    }
+
+    #[must_use]
+    pub fn of_failure(failure: &torc_core::model::outcome::Failure) -> Self {
         if failure.certainty == Certainty::Unknown {
             return Self::Unknown;
         }
@@ -219,6 +224,8 @@ impl Verdict {
             | Cause::NotEnoughReplicas { .. }
             | Cause::Deadline { .. }
             | Cause::DiskFull
+            | Cause::Full { .. }
+            | Cause::TooManyRequests { .. }
             | Cause::Unavailable(_) => Self::Failed,
             Cause::BadRequest(_)
             | Cause::BadContext(_)

@@ -121,7 +121,7 @@ pub struct Function {
     pub flags: Flags,
 }
 
-/// What a script or function declares about itself. Only `no-writes` has an effect.
+/// What a script or function declares about itself. Only `no-writes` and `allow-oom` have an effect.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Flags(pub(crate) u8);
 
@@ -145,6 +145,10 @@ impl Flags {
 
     pub(crate) fn is_read_only(self) -> bool {
         self.0 & 1 == 1
+    }
+
+    pub(crate) fn allows_oom(self) -> bool {
+        self.0 & 2 == 2
     }
 
     pub(crate) fn names(self) -> impl Iterator<Item = &'static str> {

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
+use std::sync::Arc;
 
 use bytes::Bytes;
 
@@ -39,6 +40,11 @@ pub trait Language: 'static {
 
     /// Validates a job from another node: returns it with its key declared, or `None` if its body is malformed.
     fn check(&self, job: Job) -> Option<Job>;
+
+    /// The first table that a job from another node uses. Tables take turns at a leader.
+    fn table_of(&self, _job: &Job) -> Option<Arc<str>> {
+        None
+    }
 
     /// Names the keys that a job will probably read after its first, in that order. Only speed depends on it.
     fn later_keys<'a>(&self, _job: &'a Job) -> Vec<&'a [u8]> {

@@ -111,7 +111,7 @@ impl Worker {
                 Cause::NotEnoughReplicas { needed, n, .. } | Cause::Deadline { needed, n, .. } => {
                     format!("it needs {needed} of its {n} replicas")
                 }
-                Cause::Busy { .. } | Cause::NoMemory => "the nodes are busy".into(),
+                Cause::Busy { .. } | Cause::NoMemory | Cause::TooManyRequests { .. } => "the nodes are busy".into(),
                 other => return Err(Error::Refused(format!("a record was refused: {other:?}"))),
             };
             if Instant::now() >= give_up_at {

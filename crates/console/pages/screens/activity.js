@@ -1,4 +1,4 @@
-// The hot keys and slow requests of all nodes.
+// The busiest buckets, clients and keys, and the slow requests, of all nodes.
 
 import { cluster, conditionOf, membersOf, statusOf } from "../data/cluster.js";
 import { h } from "../dom.js";
@@ -6,9 +6,9 @@ import { table } from "../parts/table.js";
 import { badge, card, heading, loaded, meter, muted, nodeLink, notice } from "../parts/widgets.js";
 import { href } from "../place.js";
 import { isOld, poll } from "../poll.js";
-import { clock, count, keyText, latency, names } from "../text.js";
+import { clock, count, keyText, latency, names, size } from "../text.js";
 
-/** @import { Member, Slow, Status } from "../documents.js" */
+/** @import { Accounts, Member, Slow, Status } from "../documents.js" */
 /** @import { Source } from "../poll.js" */
 
 /** @type {Record<string, string>} */
@@ -22,7 +22,7 @@ export function activity() {
       "Activity",
       "What clients ask for most, and what has kept them waiting. You see the keys that you may read.",
     ),
-    loaded(cluster(), (data) => [hotKeys(membersOf(data)), slowRequests(membersOf(data))]),
+    loaded(cluster(), (data) => [accounts(), hotKeys(membersOf(data)), slowRequests(membersOf(data))]),
   );
 }
 
@@ -54,6 +54,44 @@ function keyLink(bucket, key) {
   return bucket === null || key === null
     ? muted("–")
     : h("a", { href: href("keys", { bucket, key }) }, keyText(key, 60));
+}
+
+function accounts() {
+  /** @type {Source<Accounts>} */
+  const { data, error } = poll("v1/top", 2000);
+  const none = data === null && error === null ? "Loading…" : "Nothing was counted.";
+  const period = "in the last 10 to 20 s";
+  const buckets = table(
+    "Accounts",
+    data?.buckets ?? [],
+    [
+      ["Bucket or table", ({ name }) => name],
+      ["Keys>", ({ keys }) => (keys === null ? muted("–") : count(keys))],
+      ["Size>", ({ bytes }) => (bytes === null ? muted("–") : size(bytes))],
+      ["Requests/s>", (it) => count(it.requests_per_second)],
+      ["Errors/s>", (it) => count(it.errors_per_second)],
+      [
+        "Mean time>",
+        (it) => (it.requests_per_second ? latency((1e6 * it.seconds_per_second) / it.requests_per_second) : muted("–")),
+      ],
+      ["In flight>", (it) => size(it.bytes_in_flight)],
+    ],
+    none,
+    10,
+  );
+  const clients = table(
+    "Busiest clients",
+    data?.clients ?? [],
+    [
+      ["Client", ({ client }) => client ?? ""],
+      ["User", ({ user }) => user],
+      ["Requests/s>", (it) => count(it.requests_per_second)],
+    ],
+    none,
+    10,
+  );
+  const lack = data?.silent && notice("warn", `Not counted, for lack of an answer: ${names(data.silent)}.`);
+  return h("div.stack", {}, card("Accounts", period, lack, buckets), card("Busiest clients", period, clients));
 }
 
 /** @param {Member[]} members */

@@ -27,6 +27,8 @@ pub const VALUE_BYTES_MAX_MAX: u32 = 8 << 20;
 pub const SIBLINGS_MAX_MAX: u32 = 10_000;
 /// Most buckets of a cluster: a node keeps a state for each partition of each, and a move copies them one by one.
 pub const BUCKETS_MAX: usize = 256;
+/// Most tables that have a quota.
+pub const TABLE_QUOTAS_MAX: usize = 1_000;
 /// How many databases a Redis client can `SELECT`: as many as Redis has by default.
 pub const DATABASES_MAX: u8 = 16;
 /// Most placements of a cluster: each lists all partitions in the cluster's state, and has Merkle trees of its own.

@@ -85,6 +85,20 @@ torc_txn::planted_bugs! {
     DrainTakesUnread: Scenario("resets::a_head_arrives_without_its_field"),
     /// An import of a hash brings back the expired fields that the export lacks.
     ImportRevivesExpired: Scenario("resets::an_export_is_older_than_an_expiry"),
+    /// All buckets and tables wait in one line.
+    TenantsShareOneLane: Scenario("neighbours::a_bucket_floods_a_node"),
+    /// A costly job counts as one turn, like a cheap one.
+    TurnsIgnoreCost: Scenario("neighbours::a_table_has_costly_jobs"),
+    /// A bucket waits for a slot although another holds them all, and queues for more.
+    NoSlotsBeside: Scenario("neighbours::a_bucket_floods_a_node"),
+    /// An entry is proposed while it has only some writes of a large job.
+    EntryHasPartOfJob: Scenario("neighbours::a_large_transaction_is_one_entry"),
+    /// Each node allows a whole quota of requests.
+    QuotaForEachNode: Scenario("neighbours::all_nodes_meet_a_quota_of_requests"),
+    /// A node judges a bucket's size by its own replicas alone.
+    SizeOfOwnReplicas: Scenario("neighbours::a_bucket_fills_up_and_is_emptied"),
+    /// A partition is not counted again after a write that may hide other records.
+    HiddenRecordsCount: Scenario("neighbours::a_bucket_fills_up_and_is_emptied"),
     /// A fold joins shares that expire at different times.
     FoldIgnoresExpiry: Scenario("resets::a_fold_meets_an_expired_share"),
     /// A fold goes ahead while a reset has read the counter, and has not yet written.

@@ -10,14 +10,14 @@ use crate::base::features;
 use crate::base::id::{BucketId, GroupId, NodeId};
 use crate::base::limits::{
     BUCKETS_MAX, DATABASES_MAX, GROUPS_MAX, PLACEMENTS_MAX, REPLICAS_MAX, SIBLINGS_MAX, SIBLINGS_MAX_MAX,
-    TTL_SECONDS_MAX, VALUE_BYTES_MAX_MAX,
+    TABLE_QUOTAS_MAX, TTL_SECONDS_MAX, VALUE_BYTES_MAX_MAX,
 };
 use crate::base::mutants::{Mutant, active};
 use crate::cluster::ring::Wanted;
 use crate::cluster::{Answer, Cluster, Command, Copies, Part, Placement, PlacementId, Refusal, tables_bucket};
 use crate::model::bucket::{
-    Api, Bucket, Catalog, Conflict, Databases, Durability, Mode, PipelineOrder, Size, StorageClass, TABLES_BUCKET,
-    TABLES_BUCKET_ID, TtlFor,
+    Api, Bucket, Catalog, Conflict, Databases, Durability, Eviction, Mode, PipelineOrder, Size, StorageClass,
+    TABLES_BUCKET, TABLES_BUCKET_ID, TtlFor,
 };
 use crate::model::quorum::{DcId, QuorumSize, Replica};
 
@@ -63,10 +63,10 @@ pub enum Flaw {
          or use an available bucket"
     )]
     OnlyAvailable(&'static str),
-    /// An available bucket was to get a size limit or an eviction policy.
+    /// An available bucket was to get an eviction policy.
     #[error(
-        "only a consistent bucket can have 'bytes_max' and 'eviction', since replicas must agree on what they evict; \
-         use one, or give this bucket a 'ttl'"
+        "only a consistent bucket can have 'eviction', since replicas must agree on what they evict; use one, or give \
+         this bucket a 'ttl'"
     )]
     OnlyConsistent,
     /// A member of an older release could not read the setting.
@@ -134,13 +134,22 @@ pub enum Flaw {
          finalize`"
     )]
     TtlForNotUpgraded,
+    /// Release 0.4.0 could not read the setting.
+    #[error(
+        "'requests_max', and 'bytes_max' for an available bucket, an etcd bucket or a table, need release 0.5.0 in \
+         force; upgrade all nodes, and end a hold with `torc cluster upgrade finalize`"
+    )]
+    QuotaNotUpgraded,
+    /// There would be more than [`TABLE_QUOTAS_MAX`] tables with a quota.
+    #[error("{TABLE_QUOTAS_MAX} tables can have a quota; set both limits of another to 0")]
+    TooManyTableQuotas,
 }
 
 /// Checks what must hold for every bucket.
 fn check(bucket: &Bucket, wanted: &Wanted) -> Result<(), Flaw> {
     if *bucket.name == *TABLES_BUCKET {
         tables_bucket::check(bucket)?;
-    } else if !Bucket::is_name(&bucket.name) {
+    } else if !Bucket::is_name(&bucket.name) || !bucket.table_quotas.is_empty() {
         return Err(Flaw::Name);
     }
     if !wanted.is_valid() || wanted.copies() != bucket.n {
@@ -170,7 +179,7 @@ fn check(bucket: &Bucket, wanted: &Wanted) -> Result<(), Flaw> {
         return Err(Flaw::OnlyWhole);
     } else if bucket.mode == Mode::Consistent {
         check_consistent(bucket)?;
-    } else if bucket.size != Size::default() {
+    } else if bucket.size.eviction != Eviction::Never {
         return Err(Flaw::OnlyConsistent);
     } else if bucket.pipeline_order == PipelineOrder::Key {
         return Err(Flaw::OrderOnlyConsistent);
@@ -205,8 +214,7 @@ pub fn check_etcd(bucket: &Bucket) -> Result<(), Flaw> {
         ("groups", bucket.groups == 0),
         ("ttl", bucket.ttl_seconds.is_none()),
         ("ttl_for", bucket.ttl_for == TtlFor::Values),
-        ("bytes_max", bucket.size.bytes_max == 0),
-        ("eviction", bucket.size == Size::default()),
+        ("eviction", bucket.size.eviction == Eviction::Never),
         ("pipeline_order", bucket.pipeline_order == PipelineOrder::Connection),
     ];
     let other = settings.into_iter().find(|(_, is_default)| !is_default);
@@ -348,6 +356,9 @@ impl Cluster {
         }
         if bucket.ttl_for == TtlFor::All && !self.has_feature(features::RELEASE_0_5) {
             return Err(Flaw::TtlForNotUpgraded);
+        }
+        if bucket.has_new_quota() && !self.has_feature(features::RELEASE_0_5) {
+            return Err(Flaw::QuotaNotUpgraded);
         }
         Ok(())
     }

@@ -16,7 +16,7 @@ use crate::cluster::{
     PlacementId, SlotGroup, Stage, Step,
 };
 use crate::model::bucket::{
-    Api, Bucket, Conflict, Durability, Eviction, Mode, PipelineOrder, Size, StorageClass, TtlFor,
+    Api, Bucket, Conflict, Durability, Eviction, Mode, PipelineOrder, Quota, Size, StorageClass, TtlFor,
 };
 use crate::model::quorum::QuorumSize;
 use crate::raft::MemberId;
@@ -29,7 +29,7 @@ const ADDED_BYTES: [usize; 5] = [2, 1, 1, 1, 1];
 const WITH_SIZE: u64 = 1 << 32;
 /// Added to the id of a bucket that is restored from a backup. Its `restore` and `is_hidden` follow the size.
 const RESTORED: u64 = 1 << 33;
-/// Added to the id of a split bucket. Its number of groups is encoded last.
+/// Added to the id of a split bucket. Its number of groups follows those.
 const SPLIT: u64 = 1 << 34;
 /// Added to the id of a bucket with [`PipelineOrder::Key`].
 const ORDERED_BY_KEY: u64 = 1 << 35;
@@ -37,6 +37,8 @@ const ORDERED_BY_KEY: u64 = 1 << 35;
 const OF_ETCD: u64 = 1 << 36;
 /// Added to the id of a bucket with [`TtlFor::All`].
 const TTL_FOR_ALL: u64 = 1 << 37;
+/// Added to the id of a bucket with a quota of requests, or with quotas of tables. Both follow the groups.
+const WITH_QUOTAS: u64 = 1 << 38;
 /// A member's flag: it was removed. The flags share the byte that every release has for `is_gone`.
 const GONE: u8 = 1;
 /// A member's flag: the name of its machine follows.
@@ -104,7 +106,9 @@ impl Packed for Bucket {
     fn pack(&self, out: &mut Vec<u8>) {
         let has_size = self.size != Size::default();
         let is_restored = self.restore != 0 || self.is_hidden;
-        let flags = WITH_SIZE * u64::from(has_size)
+        let has_quotas = self.requests_max > 0 || !self.table_quotas.is_empty();
+        let flags = WITH_QUOTAS * u64::from(has_quotas)
+            + WITH_SIZE * u64::from(has_size)
             + RESTORED * u64::from(is_restored)
             + SPLIT * u64::from(self.groups > 0)
             + ORDERED_BY_KEY * u64::from(self.pipeline_order == PipelineOrder::Key)
@@ -124,12 +128,16 @@ impl Packed for Bucket {
         if self.groups > 0 {
             self.groups.pack(out);
         }
+        if has_quotas {
+            self.requests_max.pack(out);
+            self.table_quotas.pack(out);
+        }
     }
 
     fn unpack(from: &mut Cursor<'_>) -> Result<Self, Malformed> {
         let first = u64::unpack(from)?;
         let id = BucketId(
-            (first & !(WITH_SIZE | RESTORED | SPLIT | ORDERED_BY_KEY | OF_ETCD | TTL_FOR_ALL))
+            (first & !(WITH_SIZE | RESTORED | SPLIT | ORDERED_BY_KEY | OF_ETCD | TTL_FOR_ALL | WITH_QUOTAS))
                 .try_into()
                 .map_err(|_| Malformed)?,
         );
@@ -150,6 +158,10 @@ impl Packed for Bucket {
             Packed::unpack(from)?
         };
         let groups = if first & SPLIT == 0 { 0 } else { Packed::unpack(from)? };
+        let (requests_max, table_quotas) = match first & WITH_QUOTAS {
+            0 => Default::default(),
+            _ => Packed::unpack(from)?,
+        };
         let pipeline_order = match first & ORDERED_BY_KEY {
             0 => PipelineOrder::Connection,
             _ => PipelineOrder::Key,
@@ -174,6 +186,8 @@ impl Packed for Bucket {
             value_bytes_max,
             siblings_max,
             size,
+            requests_max,
+            table_quotas,
             groups,
             pipeline_order,
             restore,
@@ -219,6 +233,7 @@ impl Packed for Member {
 }
 
 structs! {
+    Quota { bytes_max requests_max }
     NodeId { 0 }
     BucketId { 0 }
     GroupId { 0 }

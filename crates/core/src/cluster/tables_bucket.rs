@@ -1,10 +1,11 @@
 //! The consistent bucket that holds all of DynamoDB's tables. Like the bucket of a Redis database it does not exist (is
 //! *unused*) until its first request creates it. It is never dropped, so its id is the same in every cluster, and of
-//! its settings only the replication and the groups can change. It is the only bucket that can begin as one Raft group
+//! its settings only replication, groups and quotas can change. It is the only bucket that can begin as one Raft group
 //! (*whole*) and later get several (*split*), because its record keys always contain the slot by which a split bucket
 //! divides them.
 
 use crate::base::features;
+use crate::base::limits::TABLE_QUOTAS_MAX;
 use crate::cluster::backups::JobKind;
 use crate::cluster::{Cluster, Command, Flaw};
 use crate::model::bucket::{Bucket, TABLES_BUCKET, TABLES_BUCKET_ID};
@@ -21,8 +22,13 @@ pub(super) fn check(bucket: &Bucket) -> Result<(), Flaw> {
     let allowed = Bucket {
         id: bucket.id,
         groups: bucket.groups,
+        requests_max: bucket.requests_max,
+        table_quotas: bucket.table_quotas.clone(),
         ..tables_bucket(bucket.n)
     };
+    if bucket.table_quotas.len() > TABLE_QUOTAS_MAX {
+        return Err(Flaw::TooManyTableQuotas);
+    }
     if *bucket == allowed { Ok(()) } else { Err(Flaw::Pool) }
 }
 

@@ -9,7 +9,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use torc_txn::LanguageId;
-pub use torc_txn::{Eviction, Size};
+pub use torc_txn::{Eviction, Size, Stored};
 
 use crate::base::id::BucketId;
 use crate::base::limits::{DATABASES_MAX, SIBLINGS_BYTES_MAX, SIBLINGS_MAX, VALUE_BYTES_MAX};
@@ -123,6 +123,36 @@ pub enum Api {
     Etcd,
 }
 
+/// The limits of a bucket or a table; 0 for none.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct Quota {
+    pub bytes_max: u64,
+    /// In each second, at all nodes together.
+    pub requests_max: u32,
+}
+
+/// A bucket, or one table in the tables' bucket: what has an account, and may have a quota.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub struct Tenant {
+    pub bucket: BucketId,
+    pub table: Option<Arc<str>>,
+}
+
+impl Tenant {
+    #[must_use]
+    pub fn of_bucket(bucket: BucketId) -> Self {
+        Self { bucket, table: None }
+    }
+
+    #[must_use]
+    pub fn of_table(name: Arc<str>) -> Self {
+        Self {
+            bucket: TABLES_BUCKET_ID,
+            table: Some(name),
+        }
+    }
+}
+
 /// One bucket's definition.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Bucket {
@@ -149,8 +179,12 @@ pub struct Bucket {
     pub value_bytes_max: u32,
     /// Most siblings that a client put may leave.
     pub siblings_max: u32,
-    /// The size limit and eviction policy. Only a consistent bucket has a limit.
+    /// The size limit and eviction policy. Only a consistent bucket of keys evicts.
     pub size: Size,
+    /// The most requests in a second, at all nodes together; 0 for no limit.
+    pub requests_max: u32,
+    /// In the tables' bucket: the quotas of tables, by their names.
+    pub table_quotas: BTreeMap<Arc<str>, Quota>,
     /// The least number of groups of a split bucket; 0 for a whole bucket.
     pub groups: u16,
     /// Only a consistent bucket can have an order other than the default.
@@ -168,6 +202,24 @@ impl Bucket {
     #[must_use]
     pub(crate) fn siblings_bytes_max(&self) -> u64 {
         SIBLINGS_BYTES_MAX.max(2 * u64::from(self.value_bytes_max))
+    }
+
+    /// The quotas of this bucket and of its tables.
+    pub fn quotas(&self) -> impl Iterator<Item = (Tenant, Quota)> {
+        let own = Quota {
+            bytes_max: self.size.bytes_max,
+            requests_max: self.requests_max,
+        };
+        let tables = (self.table_quotas.iter()).map(|(name, quota)| (Tenant::of_table(name.clone()), *quota));
+        let all = tables.chain([(Tenant::of_bucket(self.id), own)]);
+        all.filter(|(_, quota)| *quota != Quota::default())
+    }
+
+    /// True if the bucket has a quota that release 0.4.0 does not know.
+    #[must_use]
+    pub fn has_new_quota(&self) -> bool {
+        let had_no_size = self.mode == Mode::Available || self.api == Api::Etcd;
+        self.requests_max > 0 || !self.table_quotas.is_empty() || (had_no_size && self.size.bytes_max > 0)
     }
 
     /// When a key expires that is created at `now` by a write which only [`TtlFor::All`] covers.
@@ -228,6 +280,8 @@ impl Bucket {
             value_bytes_max: VALUE_BYTES_MAX,
             siblings_max: SIBLINGS_MAX,
             size: Size::default(),
+            requests_max: 0,
+            table_quotas: BTreeMap::new(),
             groups: 0,
             pipeline_order: PipelineOrder::Connection,
             restore: 0,
@@ -406,6 +460,12 @@ impl Catalog {
     #[must_use]
     pub fn tables_bucket(&self) -> Option<&Arc<Bucket>> {
         self.bucket(TABLES_BUCKET_ID)
+    }
+
+    /// The name of a bucket or a table in status and metrics; `None` if the bucket is gone.
+    #[must_use]
+    pub fn label_of(&self, tenant: &Tenant) -> Option<String> {
+        Some(self.bucket(tenant.bucket)?.label() + tenant.table.as_deref().unwrap_or_default())
     }
 
     /// All buckets that were created, by id.

@@ -346,7 +346,7 @@ impl Update {
 impl Command {
     /// The bytes that a put or an update brings.
     #[must_use]
-    pub(crate) fn payload_bytes(&self) -> usize {
+    pub fn payload_bytes(&self) -> usize {
         match self {
             Self::Put(Put {
                 action: PutAction::Value(value, _),
@@ -391,6 +391,41 @@ impl Command {
             Self::Call(call) => call.job.may_write(),
             Self::Batch(batch) => batch.commands.iter().any(Self::may_write),
             other => other.write().is_some(),
+        }
+    }
+
+    /// The commands of a batch, or else this one.
+    #[must_use]
+    #[inline]
+    pub fn items(&self) -> &[Self] {
+        match self {
+            Self::Batch(batch) => &batch.commands,
+            single => std::slice::from_ref(single),
+        }
+    }
+
+    /// How many requests of clients a command other than a batch stands for, in accounts and quotas. The reads of
+    /// backups, exports and inspections are none.
+    #[must_use]
+    #[inline]
+    pub fn requests(&self) -> u32 {
+        match self {
+            Self::Call(call) => call.job.requests(),
+            Self::Update(key) => key.update.steps().len() as u32,
+            Self::Inspect(_) => 0,
+            Self::Keys(keys) if matches!(keys.want, KeysWant::Whole(_)) => 0,
+            _ => 1,
+        }
+    }
+
+    /// True if a full available bucket refuses the command.
+    #[must_use]
+    pub(crate) fn adds_data(&self) -> bool {
+        let is_expiry = |step: &Update| matches!(step, Update::Expire { .. } | Update::Persist);
+        match self {
+            Self::Update(key) if key.update.steps().iter().all(is_expiry) => false,
+            Self::Put(_) | Self::Update(_) | Self::Import(_) => !self.frees_space(),
+            _ => false,
         }
     }
 

@@ -320,6 +320,18 @@ pub enum Cause {
     },
     /// This node can't serve: its clock is off, its store is out of service.
     Unavailable(String),
+    /// The bucket or the table has reached its `bytes_max`.
+    Full {
+        /// Bytes allowed.
+        limit: u64,
+    },
+    /// The bucket or the table gets more requests than its `requests_max`.
+    TooManyRequests {
+        /// Requests allowed in a second.
+        limit: u32,
+        /// When to try again, in milliseconds.
+        retry_after_ms: u32,
+    },
 }
 
 impl Cause {

@@ -2,7 +2,7 @@
 //! boot handshakes and acknowledgements never wait behind client work.
 
 use super::Node;
-use crate::base::id::RequestId;
+use crate::base::id::{BucketId, RequestId};
 use crate::base::time::Time;
 use crate::model::command::{Command, Request};
 use crate::model::outcome::{Cause, Failure, Outcome};
@@ -49,14 +49,29 @@ impl Node {
             return None;
         }
         self.site.stats.requests += 1;
+        if self.quotas.are_set()
+            && let Err(cause) = self.quotas.admit(&request.command, self.site.now.time)
+        {
+            self.reply(request.id, Outcome::Failed(Failure::refused(cause)));
+            return None;
+        }
         // Calls to consistent buckets bypass admission control: they have bounds of their own.
         if matches!(request.command, Command::Call(_)) || self.admission.enter() {
+            return Some(request);
+        }
+        let bucket = request
+            .command
+            .items()
+            .first()
+            .and_then(Command::bucket)
+            .unwrap_or(BucketId(0));
+        if self.admission.enter_beside(bucket) {
             return Some(request);
         }
         let deadline = self.deadline_of(&request.command);
         let Request { id, command } = request;
         let waiting = WaitingRequest { id, command, deadline };
-        if let Some(oldest) = self.admission.wait(waiting, deadline, self.site.now.time) {
+        if let Some(oldest) = self.admission.wait_in(bucket, waiting, deadline, self.site.now.time) {
             self.turn_away(&oldest);
         }
         None

@@ -81,6 +81,9 @@ impl Node {
         if !self.may_need_no_peer(bucket, options.read) || self.site.has_jumped(now) {
             return None;
         }
+        if self.quotas.limits_requests_of(bucket) {
+            return None;
+        }
         self.notice_stall(now.time);
         self.site.now = now;
         Some(())

@@ -3,6 +3,7 @@
 //! handling of one input, and an *operation* is the state machine of one command. The *driver*, the server or the
 //! simulator, feeds the inputs and carries out the effects.
 
+mod accounts;
 mod admission;
 mod backlogs;
 mod backpressure;
@@ -30,7 +31,7 @@ mod turn;
 mod view;
 mod writes;
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::available::anti_entropy::AntiEntropy;
@@ -41,7 +42,8 @@ use crate::available::operations::Operations;
 use crate::available::replica::{Asker, LocalReplica};
 use crate::available::tombstone_gc::TombstoneGc;
 use crate::available::tombstone_gc::quarantine::Quarantine;
-use crate::base::id::{CommitId, NodeId, OpId, RequestId, Token};
+use crate::base::fair_queue::FairQueue;
+use crate::base::id::{BucketId, CommitId, NodeId, OpId, RequestId, Token};
 use crate::base::map::FastMap;
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::{HlcClock, Now, Time};
@@ -71,7 +73,9 @@ use crate::site::admission::Admission;
 use crate::site::backlog::Charge;
 use crate::site::event::Event;
 use crate::site::local::{Local, Origin, RunsAt};
+use crate::site::quotas::Quotas;
 
+pub use self::accounts::Counted;
 pub use self::backlogs::SWEEP;
 
 /// The heartbeat interval of an idle node, in milliseconds.
@@ -91,7 +95,9 @@ pub struct Node {
     admission: Admission<WaitingRequest>,
     bulk: Bulk,
     /// The commands that wait for the end of the burst.
-    turn: VecDeque<WaitingCommand>,
+    turn: FairQueue<BucketId, WaitingCommand>,
+    quotas: Quotas,
+    counting: accounts::Counting,
     comparisons: Comparisons,
     /// The backlog charges of commands forwarded by other nodes.
     forwarded: FastMap<(NodeId, OpId), Charge>,
@@ -173,7 +179,9 @@ impl Node {
             operations,
             admission: Admission::default(),
             bulk: Bulk::default(),
-            turn: VecDeque::new(),
+            turn: FairQueue::default(),
+            quotas: Quotas::default(),
+            counting: accounts::Counting::default(),
             comparisons: Comparisons::default(),
             forwarded: FastMap::default(),
             has_slow_syncs: false,
@@ -203,6 +211,7 @@ impl Node {
             pulse_at: now.time.plus_ms(PULSE_MS),
         };
         node.follow_members();
+        node.quotas.follow(&node.site.catalog, now.time);
         node.site.judge_clock();
         node.site.trees.follow(id, node.site.routing.ring());
         node.site.trees.restore(&boot.trees);
@@ -307,6 +316,7 @@ impl Node {
             .min(self.site.looks.next())
             .min(self.admission.due())
             .min(self.bulk.due())
+            .min(self.accounts_due())
             .min(self.local_replica.due())
             .min(self.local_replica.field_scans_due())
             .min(self.housekeeping_at)
@@ -333,6 +343,9 @@ impl Node {
 
     fn on_stored(&mut self, token: Token, reply: StoreReply, storage: Option<&mut dyn CachedRecords>) {
         self.site.background.controller.on_stored(token, self.site.now.time);
+        if self.site.census.awaits(token) {
+            return self.on_census_page(reply);
+        }
         if let Some(giving) = self.pulls.remove(&token) {
             return self.give(giving, reply);
         }
@@ -401,6 +414,7 @@ impl Node {
         }
         self.advance_gossip();
         self.advance_step_aside();
+        self.advance_accounts();
         self.scrub.advance(&mut self.site);
         self.anti_entropy.advance(&mut self.site);
         self.hints.advance(&mut self.site);

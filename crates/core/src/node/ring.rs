@@ -36,6 +36,7 @@ impl Node {
         let ring = Arc::clone(self.site.routing.ring());
         self.site.out.push(Effect::Ring(Arc::clone(&ring)));
         self.site.catalog = Arc::clone(ring.catalog());
+        self.quotas.follow(&self.site.catalog, self.site.now.time);
         if before.members() != ring.members() && !active(Mutant::BannedAccepted) {
             self.follow_members();
         }

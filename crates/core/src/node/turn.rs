@@ -1,5 +1,5 @@
 //! The commands that wait for the end of a burst. They begin together, so that the store fetches their records
-//! together, from memory or from the disk.
+//! together, from memory or from the disk. If they are too many for one burst, their buckets take turns.
 
 use crate::base::time::Time;
 use crate::model::bucket::Mode;
@@ -32,11 +32,11 @@ impl Node {
             command,
             deadline,
         };
-        if !target_of(&waiting.command).is_some_and(|target| self.is_in_available_bucket(target)) {
+        let Some(target) = target_of(&waiting.command).filter(|target| self.is_in_available_bucket(target)) else {
             self.begin_waiting(waiting);
             return false;
-        }
-        self.turn.push_back(waiting);
+        };
+        self.turn.push(target.bucket, waiting);
         true
     }
 
@@ -62,31 +62,38 @@ impl Node {
         self.turn.len() == self.site.commit_writes_max && self.turn.iter().all(is_small)
     }
 
-    fn commands_due(&self) -> usize {
-        let mut records = 0;
-        let fits = |waiting: &&WaitingCommand| {
-            let fits = records < BURST_RECORDS_MAX;
-            records += records_of(&waiting.command);
-            fits
-        };
-        self.turn.iter().take_while(fits).count()
+    /// Takes the next commands to prefetch together, and deducts their records from what the burst has left.
+    fn take_due(&mut self, records_left: &mut usize, commands_left: usize, due: &mut Vec<WaitingCommand>) {
+        while *records_left > 0
+            && due.len() < commands_left.min(PREFETCHED_COMMANDS)
+            && let Some(waiting) = self.turn.pop()
+        {
+            let records = records_of(&waiting.command);
+            *records_left = records_left.saturating_sub(records);
+            if records > 1
+                && let Some(target) = target_of(&waiting.command)
+            {
+                self.turn.charge(&target.bucket, records as u64 - 1);
+            }
+            due.push(waiting);
+        }
     }
 
     /// Begins the commands that have waited. What is too much for one burst waits for the next, which is due at once.
     pub(super) fn run_turn(&mut self, cache: &mut dyn CachedRecords) {
-        let mut left = self.commands_due();
-        while left > 0 {
-            let count = left.min(PREFETCHED_COMMANDS);
-            left -= count;
-            let commands = self.turn.iter().take(count);
-            let questions = Vec::from_iter(commands.map(|waiting| self.question_of(&waiting.command)));
+        let mut records_left = BURST_RECORDS_MAX;
+        let mut commands_left = self.turn.len();
+        let mut due = Vec::with_capacity(commands_left.min(PREFETCHED_COMMANDS));
+        while records_left > 0 && commands_left > 0 {
+            self.take_due(&mut records_left, commands_left, &mut due);
+            commands_left -= due.len();
+            let questions = Vec::from_iter(due.iter().map(|waiting| self.question_of(&waiting.command)));
             let own = questions
                 .iter()
                 .flatten()
                 .filter(|(question, _)| self.site.routing.is_own(&question.key));
             prefetch_for_reads(own.map(|(question, _)| &question.want), cache);
-            for question in questions {
-                let waiting = self.turn.pop_front().expect("they were counted");
+            for (waiting, question) in due.drain(..).zip(questions) {
                 match question {
                     Some(question) => self.begin_read(waiting, question, cache),
                     None => self.begin_waiting(waiting),

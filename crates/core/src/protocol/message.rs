@@ -82,6 +82,7 @@ pub enum Message {
     Pulse,
     Gossip(GossipMessage),
     StepAside(crate::protocol::step_aside::StepAsideMessage),
+    Quotas(Vec<crate::protocol::quotas::QuotaReport>),
     AntiEntropy(crate::protocol::anti_entropy::AntiEntropyMessage),
     TombstoneGc(crate::protocol::tombstone_gc::GcMessage),
     /// A Raft RPC between members of a group.
@@ -118,6 +119,7 @@ impl Message {
             | Self::BootReply(_)
             | Self::Pulse
             | Self::StepAside(_)
+            | Self::Quotas(_)
             | Self::Gossip(_)
             | Self::Raft(..)
             | Self::Cluster(_)
@@ -177,6 +179,7 @@ impl Message {
             | Self::PullReply(_)
             | Self::Pulse
             | Self::StepAside(_)
+            | Self::Quotas(_)
             | Self::Presence(_)
             | Self::Gossip(_) => false,
         }
@@ -211,6 +214,7 @@ impl Message {
             | Self::PullReply(_)
             | Self::Pulse
             | Self::StepAside(_)
+            | Self::Quotas(_)
             | Self::Gossip(_)
             | Self::AntiEntropy(_)
             | Self::TombstoneGc(_)
@@ -245,6 +249,7 @@ impl Message {
             | Self::PullReply(_)
             | Self::Pulse
             | Self::StepAside(_)
+            | Self::Quotas(_)
             | Self::Gossip(_)
             | Self::AntiEntropy(_)
             | Self::TombstoneGc(_)

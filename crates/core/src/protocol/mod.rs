@@ -8,6 +8,7 @@ pub mod consistent;
 pub mod effect;
 pub mod message;
 pub(crate) mod metadata;
+pub mod quotas;
 pub mod read_batch;
 pub mod relay;
 mod secrets;

@@ -1,17 +1,18 @@
-//! Admission control: a bounded number of client requests run at a time, and the rest wait in FIFO order. The queue is
-//! bounded by time, since one bounded only by length answers everybody late. The request that has waited longest is
-//! shed first, and its client is told when to retry.
+//! Admission control: a bounded number of client requests run at a time, and the rest wait, each bucket in its own
+//! lane. The queue is bounded by time, since one bounded only by length answers everybody late. The oldest request of
+//! the longest lane is shed first, and its client is told when to retry.
 //!
 //! ```text
 //! request ──slot──▶ running ──answered──▶ the next one that waits
 //!    └──no slot──▶ waiting ──waited longer than the limit, or too many──▶ busy
 //! ```
 
-use std::collections::VecDeque;
-
+use crate::base::fair_queue::FairQueue;
+use crate::base::id::BucketId;
 use crate::base::limits::{
     OPERATIONS_MAX, RUNNING_MAX_DEFAULT, STANDING_QUEUE_MS, WAITING_MAX, WAITING_MS_MAX_DEFAULT, WAITING_MS_STANDING,
 };
+use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
 
 /// The node counts as under pressure for this long after a request had to wait, so that background work does not flap.
@@ -24,6 +25,8 @@ const RETRY_AFTER_MS_MAX: u64 = 5_000;
 /// The limit on running commands that other nodes have forwarded is `running_max` times this. Further ones are refused:
 /// they never wait here, or two nodes could wait for each other.
 const FORWARDED_PER_RUNNING: usize = 2;
+/// While some buckets wait, the others get one further slot for so many. The running requests may all be slow.
+const RUNNING_PER_SLOT_BESIDE: usize = 4;
 
 /// The bounds, each named in docs/operations/overload.md.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -48,7 +51,7 @@ impl Default for AdmissionLimits {
 pub enum ShedReason {
     /// It had waited longer than the limit.
     Waited,
-    /// Too many waited, and it was the one that had waited longest.
+    /// Too many waited, and it was the oldest of the bucket with the most.
     Queue,
     /// Another node's command came while too many of these ran.
     Forwarded,
@@ -110,7 +113,7 @@ pub struct Admission<R> {
     limits: AdmissionLimits,
     running: usize,
     forwarded: usize,
-    waiting: VecDeque<Entry<R>>,
+    waiting: FairQueue<BucketId, Entry<R>>,
     /// The earliest deadline of a waiting request that comes before the queue's own time limit.
     hurried_at: Time,
     /// Since when the queue has not been empty.
@@ -125,7 +128,7 @@ impl<R> Default for Admission<R> {
             limits: AdmissionLimits::default(),
             running: 0,
             forwarded: 0,
-            waiting: VecDeque::new(),
+            waiting: FairQueue::default(),
             hurried_at: Time::NEVER,
             standing_since: None,
             pressed_until: Time(0),
@@ -150,23 +153,40 @@ impl<R> Admission<R> {
         is_admitted
     }
 
-    /// Queues a request. If the queue is full, returns the oldest one, to be shed.
+    /// As [`Self::enter`], for a request that has found no slot: it passes the queue of other buckets.
+    pub(crate) fn enter_beside(&mut self, bucket: BucketId) -> bool {
+        let running_max = self.limits.running_max + self.limits.running_max / RUNNING_PER_SLOT_BESIDE;
+        let is_light = !self.waiting.is_empty() && !self.waiting.has(&bucket) && !active(Mutant::NoSlotsBeside);
+        let is_admitted = is_light && self.running < running_max;
+        self.running += usize::from(is_admitted);
+        is_admitted
+    }
+
+    /// Queues a request that belongs to no bucket. If the queue is full, returns one to be shed.
     pub fn wait(&mut self, request: R, deadline: Time, now: Time) -> Option<R> {
+        self.wait_in(BucketId(0), request, deadline, now)
+    }
+
+    /// As [`Self::wait`], in a bucket's lane.
+    pub(crate) fn wait_in(&mut self, bucket: BucketId, request: R, deadline: Time, now: Time) -> Option<R> {
         self.standing_since.get_or_insert(now);
         self.pressed_until = now.plus_ms(PRESSED_MS);
         if deadline < now.plus_ms(self.limits.waiting_ms_max) {
             self.hurried_at = self.hurried_at.min(slot_of(deadline));
         }
-        self.waiting.push_back(Entry {
-            since: now,
-            deadline,
-            request,
-        });
+        self.waiting.push(
+            bucket,
+            Entry {
+                since: now,
+                deadline,
+                request,
+            },
+        );
         if self.waiting.len() <= WAITING_MAX {
             return None;
         }
         self.count_shed(ShedReason::Queue);
-        self.waiting.pop_front().map(|entry| entry.request)
+        self.waiting.shed().map(|entry| entry.request)
     }
 
     /// A request of this node's clients was answered.
@@ -184,7 +204,7 @@ impl<R> Admission<R> {
         if self.running >= self.limits.running_max {
             return None;
         }
-        let Entry { since, request, .. } = self.waiting.pop_front()?;
+        let Entry { since, request, .. } = self.waiting.pop()?;
         self.running += 1;
         self.stats.waited += 1;
         self.stats.waited_us += now.0.saturating_sub(since.0);
@@ -196,21 +216,18 @@ impl<R> Admission<R> {
     /// Removes and returns the requests that have waited too long.
     pub fn shed(&mut self, now: Time) -> Vec<R> {
         let mut late = Vec::new();
-        while self.waiting.front().is_some_and(|entry| now >= self.late_at(entry)) {
-            late.extend(self.waiting.pop_front().map(|entry| entry.request));
+        let late_at = self.late_at();
+        while let Some(entry) = self.waiting.pop_if(|entry| now >= late_at(entry)) {
+            late.push(entry.request);
         }
         if now >= self.hurried_at {
-            self.hurried_at = Time::NEVER;
-            for entry in std::mem::take(&mut self.waiting) {
-                if slot_of(entry.deadline) <= now {
-                    late.push(entry.request);
-                    continue;
-                }
-                if entry.deadline < entry.since.plus_ms(self.limits.waiting_ms_max) {
-                    self.hurried_at = self.hurried_at.min(slot_of(entry.deadline));
-                }
-                self.waiting.push_back(entry);
-            }
+            let over = self.waiting.extract(|entry| slot_of(entry.deadline) <= now);
+            late.extend(over.into_iter().map(|entry| entry.request));
+            let is_hurried = |entry: &&Entry<R>| entry.deadline < entry.since.plus_ms(self.limits.waiting_ms_max);
+            let hurried = self.waiting.iter().filter(is_hurried);
+            self.hurried_at = hurried
+                .map(|entry| slot_of(entry.deadline))
+                .fold(Time::NEVER, Time::min);
         }
         self.stats.shed[ShedReason::Waited as usize] += late.len() as u64;
         self.record_empty();
@@ -227,24 +244,24 @@ impl<R> Admission<R> {
     /// When the next request will have waited too long.
     #[must_use]
     pub fn due(&self) -> Time {
-        let first = self.waiting.front().map_or(Time::NEVER, |entry| self.late_at(entry));
-        first.min(self.hurried_at)
+        self.waiting
+            .firsts()
+            .map(self.late_at())
+            .fold(self.hurried_at, Time::min)
     }
 
-    fn late_at(&self, entry: &Entry<R>) -> Time {
-        entry.since.plus_ms(self.waiting_ms_max(entry.since))
-    }
-
-    /// The longest wait of a request that was queued at `since`. A *standing* queue, one that has not been empty for a
-    /// while, means overload rather than a burst. Waiting in it helps nobody, so its limit is shorter.
-    fn waiting_ms_max(&self, since: Time) -> u64 {
-        let is_standing = self
-            .standing_since
-            .is_some_and(|standing| standing.ms_until(since) >= STANDING_QUEUE_MS);
-        if is_standing {
-            self.limits.waiting_ms_max.min(WAITING_MS_STANDING)
-        } else {
-            self.limits.waiting_ms_max
+    /// When a request has waited too long. A *standing* queue, one that has not been empty for a while, means overload
+    /// rather than a burst. Waiting in it helps nobody, so its limit is shorter.
+    fn late_at(&self) -> impl Fn(&Entry<R>) -> Time + use<R> {
+        let standing_since = self.standing_since;
+        let ms_max = self.limits.waiting_ms_max;
+        move |entry| {
+            let is_standing = standing_since.is_some_and(|since| since.ms_until(entry.since) >= STANDING_QUEUE_MS);
+            entry.since.plus_ms(if is_standing {
+                ms_max.min(WAITING_MS_STANDING)
+            } else {
+                ms_max
+            })
         }
     }
 
@@ -285,7 +302,11 @@ impl<R> Admission<R> {
             running: self.running,
             forwarded: self.forwarded,
             waiting: self.waiting.len(),
-            oldest_ms: self.waiting.front().map_or(0, |entry| entry.since.ms_until(now)),
+            oldest_ms: self
+                .waiting
+                .firsts()
+                .map(|entry| entry.since.ms_until(now))
+                .fold(0, u64::max),
             is_pressed: self.is_pressed(now),
             stats: self.stats,
         }

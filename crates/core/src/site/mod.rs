@@ -11,6 +11,7 @@ pub(crate) mod backlog;
 mod bookmarks;
 mod bursts;
 mod cache_misses;
+pub(crate) mod census;
 pub(crate) mod change;
 pub mod circuit;
 mod clock_offset;
@@ -34,6 +35,7 @@ pub(crate) mod missed;
 pub(crate) mod open_commit;
 pub(crate) mod peers;
 mod programs;
+pub mod quotas;
 pub(crate) mod recent_writes;
 mod remote_lag;
 pub(crate) mod remote_writes;
@@ -172,6 +174,7 @@ pub struct Site {
     pub(crate) step_aside: StepAside,
     pub(crate) bookmarks: Bookmarks,
     pub(crate) field_counts: FieldCounts,
+    pub(crate) census: census::Census,
     pub damage: Damage,
     /// Damage that scrubs have found in this step, other than that of single records.
     pub corrupt: Vec<Corruption>,
@@ -275,6 +278,7 @@ impl Site {
             step_aside: StepAside::default(),
             bookmarks: Bookmarks::default(),
             field_counts: FieldCounts::default(),
+            census: census::Census::default(),
             damage: Damage::default(),
             corrupt: Vec::new(),
             local: VecDeque::new(),

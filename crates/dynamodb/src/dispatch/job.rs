@@ -2,7 +2,7 @@
 //! later release may add variants at the end of an enum, behind a feature bit, but may change nothing else.
 
 use serde::{Deserialize, Serialize};
-use torc_txn::{Job, JobWriter, Language};
+use torc_txn::{Job, JobWriter, Language, TableUse};
 
 use crate::command::{Command, Mode, commands};
 use crate::dispatch::language::DynamoDb;
@@ -55,6 +55,7 @@ impl Call {
         let mut needs = request.needs();
         needs.sort();
         needs.dedup();
+        let tables = tables_used(&request, &needs);
         let mut writer = JobWriter::new(DynamoDb::ID);
         if mode == Mode::Write {
             writer.set_may_write();
@@ -62,7 +63,10 @@ impl Call {
         let attempt = if mode == Mode::Write { attempt } else { None };
         let out = std::mem::take(writer.out());
         *writer.out() = postcard::to_extend(&Envelope { attempt, request }, out).expect("its lengths are known");
-        let job = writer.finish();
+        let job = writer
+            .finish()
+            .counting((!tables.is_empty()).into())
+            .using(tables.into());
         let may_be_stale = mode == Mode::EventualRead || active(Mutant::ConsistentReadStale);
         Self {
             job,
@@ -70,6 +74,21 @@ impl Call {
             may_be_stale,
         }
     }
+}
+
+/// The tables whose items a request reads or writes, each once.
+fn tables_used(request: &Request, needs: &[Need]) -> Vec<TableUse> {
+    let mut tables: Vec<TableUse> = Vec::new();
+    let is_about_items = !matches!(request, Request::Tables(_) | Request::Sweep(_));
+    for Need { table, .. } in needs {
+        if is_about_items && tables.iter().all(|known| *known.name != **table) {
+            tables.push(TableUse {
+                name: table.as_str().into(),
+                adds_data: request.adds_to(table),
+            });
+        }
+    }
+    tables
 }
 
 /// The API's name of the operation in a job, such as `PutItem`; `None` for Torc's own jobs and for a malformed one. It

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use torc_txn::feed::Write;
@@ -26,6 +27,11 @@ impl Language for DynamoDb {
     /// Accepts every job without decoding it: these jobs declare no key, and `run` refuses a malformed one.
     fn check(&self, job: Job) -> Option<Job> {
         Some(job)
+    }
+
+    fn table_of(&self, job: &Job) -> Option<Arc<str>> {
+        let first = Envelope::of(job)?.request.needs().into_iter().min()?;
+        Some(first.table.into())
     }
 
     async fn plan(self: Rc<Self>, tx: Rc<Tx>, job: &Job) -> AccessPlan {

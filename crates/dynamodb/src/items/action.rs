@@ -129,6 +129,23 @@ impl WriteAction {
 }
 
 impl Write {
+    pub(crate) fn adds_to(&self, table: &str) -> bool {
+        self.table.name == table && self.action.adds_data()
+    }
+
+    fn sample_key(&self, bucket: &Bucket, table: &Table) {
+        match &self.action {
+            WriteAction::Put(item) | WriteAction::Insert(item) if bucket.tx.is_sampled() => {
+                let is_key = |name: &str| table.keys.partition.iter().any(|key| key.name == name);
+                bucket.sample_key(table, &item.decode_only(is_key).unwrap_or_default());
+            }
+            WriteAction::Update(key, _) | WriteAction::Delete(key) | WriteAction::Check(key) => {
+                bucket.sample_key(table, key);
+            }
+            WriteAction::Put(_) | WriteAction::Insert(_) | WriteAction::Restore(_) => {}
+        }
+    }
+
     /// The grant that the write needs. The grant to write includes reading, so a condition or a returned item needs no
     /// other.
     pub(crate) fn need(&self) -> Need {
@@ -208,6 +225,7 @@ impl Write {
         if self.action.adds_data() {
             bucket.check_space()?;
         }
+        self.sample_key(bucket, table);
         let old = bucket.tx.get(name).await.map(StoredItem);
         let is_update = matches!(self.action, WriteAction::Update(..));
         let before = match &old {

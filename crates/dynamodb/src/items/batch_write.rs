@@ -199,6 +199,11 @@ impl BatchWrite {
 }
 
 impl Command for BatchWrite {
+    fn adds_to(&self, table: &str) -> bool {
+        let own = self.parts.iter().filter(|(name, _)| name.name == table);
+        own.flat_map(|(_, writes)| writes).any(|write| write.is_put)
+    }
+
     fn needs(&self) -> Vec<Need> {
         self.parts.iter().map(|(table, _)| table.need(Access::Write)).collect()
     }

@@ -92,7 +92,9 @@ impl Command for Get {
 
     async fn run(&self, bucket: &Bucket) -> Result<Reply> {
         let Read { table, key, projection } = &self.read;
-        let name = keys::name_of_key(&*bucket.table(&table.name).await?, key)?;
+        let schema = bucket.table(&table.name).await?;
+        let name = keys::name_of_key(&schema, key)?;
+        bucket.sample_key(&schema, key);
         let Fetched { size, item } = fetch(bucket, &name, projection.as_ref()).await?;
         let mut consumed = ConsumedCapacity::default();
         consumed.add(None, read_units(size, self.is_consistent));

@@ -160,6 +160,10 @@ impl SingleWrite {
 }
 
 impl Command for SingleWrite {
+    fn adds_to(&self, table: &str) -> bool {
+        self.write.adds_to(table)
+    }
+
     fn needs(&self) -> Vec<Need> {
         vec![self.write.need()]
     }

@@ -92,6 +92,7 @@ pub(crate) async fn read(
     let tables = tables(bucket, reads.iter().map(|read| &*read.table.name)).await?;
     let names = (reads.iter().zip(&tables)).map(|(read, table)| keys::name_of_key(table, &read.key));
     let names = distinct(names.collect())?;
+    (reads.iter().zip(&tables)).for_each(|(read, table)| bucket.sample_key(table, &read.key));
     let mut responses = Vec::new();
     let mut usage = Usage::default();
     let mut bytes = 0;
@@ -244,6 +245,10 @@ impl Command for TransactGet {
 }
 
 impl Command for TransactWrite {
+    fn adds_to(&self, table: &str) -> bool {
+        self.writes.iter().any(|write| write.adds_to(table))
+    }
+
     fn needs(&self) -> Vec<Need> {
         self.writes.iter().map(Write::need).collect()
     }

@@ -58,6 +58,13 @@ pub(super) fn compile(request: &Json<'_>) -> Result<StatementBatch> {
 }
 
 impl Command for StatementBatch {
+    fn adds_to(&self, table: &str) -> bool {
+        self.statements
+            .iter()
+            .flatten()
+            .any(|statement| statement.adds_to(table))
+    }
+
     fn needs(&self) -> Vec<Need> {
         self.statements.iter().flatten().map(Statement::need).collect()
     }

@@ -45,6 +45,10 @@ pub(super) fn compile(request: &Json<'_>) -> Result<Single> {
 }
 
 impl Command for Single {
+    fn adds_to(&self, table: &str) -> bool {
+        self.statement.adds_to(table)
+    }
+
     fn needs(&self) -> Vec<Need> {
         vec![self.statement.need()]
     }

@@ -58,6 +58,15 @@ pub(super) struct Returning {
 }
 
 impl Statement {
+    pub(super) fn adds_to(&self, table: &str) -> bool {
+        let adds_data = match &self.verb {
+            Verb::Insert(_) => true,
+            Verb::Update(update) => !update.only_removes(),
+            Verb::Select(_) | Verb::Delete | Verb::Exists => false,
+        };
+        adds_data && self.table == table
+    }
+
     pub(super) fn select(&self) -> Option<&Select> {
         match &self.verb {
             Verb::Select(select) => Some(select),

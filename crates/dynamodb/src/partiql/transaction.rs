@@ -54,6 +54,10 @@ pub(super) fn compile(request: &Json<'_>, caller: &Caller<'_>) -> Result<Transac
 }
 
 impl Command for Transaction {
+    fn adds_to(&self, table: &str) -> bool {
+        self.statements.iter().any(|statement| statement.adds_to(table))
+    }
+
     fn needs(&self) -> Vec<Need> {
         self.statements.iter().map(Statement::need).collect()
     }

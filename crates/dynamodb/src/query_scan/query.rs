@@ -61,6 +61,11 @@ impl Command for Query {
         let table = bucket.table(&self.page.table.name).await?;
         let source = self.page.source(&table)?;
         let span = self.span(source)?;
+        if bucket.tx.is_sampled()
+            && let Ok(selection) = Selection::new(source, &self.key_condition)
+        {
+            bucket.sample_partition(&table, selection.partition.into_iter());
+        }
         if let Some(filter) = &self.page.filter {
             self.check_filter(source, filter)?;
         }

@@ -13,6 +13,7 @@ use crate::protocol::error::Result;
 use crate::protocol::job_errors as messages;
 use crate::storage::names::{self, TableNumber};
 use crate::storage::schema::Table;
+use crate::value::{Item, Value};
 
 /// The capacity of the cache of schemas. It exceeds the number of tables that can exist at once.
 const DECODED_MAX: usize = 16_384;
@@ -86,6 +87,29 @@ impl Bucket {
     /// Frees the number of a table or a global index for reuse. All its records must have been deleted.
     pub(crate) fn free_number(&self, number: TableNumber) {
         self.tx.delete(names::owner(number));
+    }
+
+    /// Counts a use of an item's partition key towards the list of the busiest keys.
+    pub(crate) fn sample_key(&self, table: &Table, item: &Item) {
+        self.sample_partition(table, table.keys.partition.iter().filter_map(|key| item.get(&key.name)));
+    }
+
+    /// The sampled key is the table's name, and each value after a slash.
+    pub(crate) fn sample_partition<'a>(&self, table: &Table, values: impl Iterator<Item = &'a Value>) {
+        if !self.tx.is_sampled() {
+            return;
+        }
+        let mut key = table.name.clone().into_bytes();
+        for value in values {
+            key.push(b'/');
+            match value {
+                Value::S(text) => key.extend_from_slice(text.as_bytes()),
+                Value::N(number) => key.extend_from_slice(number.to_string().as_bytes()),
+                Value::B(bytes) => key.extend_from_slice(bytes),
+                _ => {}
+            }
+        }
+        self.tx.sample_key(&key);
     }
 
     /// Fails if the disk is nearly full. Operations that add data call this first.

@@ -18,7 +18,7 @@ const FIRST_PAGE_RECORDS: u32 = 128;
 
 /// Checks what a put needs of the keys and leases. A `Txn` does that for all its puts before it runs the first.
 pub(crate) async fn check_put(history: &History<'_>, put: &PutRequest) -> Result<()> {
-    if history.tx.context().is_full {
+    if history.is_full() {
         return Err(Error::NO_SPACE);
     } else if put.lease != NO_LEASE && leases::find(history.tx, put.lease).await?.is_none() {
         return Err(Error::LEASE_NOT_FOUND);

@@ -57,6 +57,7 @@ impl<'a> History<'a> {
             state.revision = lost + 1;
             state.floor = lost + 1;
         }
+        tx.report_size(state.stored());
         Ok(Self {
             tx,
             state,
@@ -69,7 +70,14 @@ impl<'a> History<'a> {
     pub(crate) fn save(&self) {
         if self.state != self.opened {
             self.tx.put(names::STATE, self.state.encode());
+            self.tx.report_size(self.state.stored());
         }
+    }
+
+    /// True if the disk is full, or the bucket with its history has reached its `bytes_max`.
+    pub(crate) fn is_full(&self) -> bool {
+        let context = self.tx.context();
+        context.is_full || (1..=self.opened.bytes).contains(&context.size.bytes_max)
     }
 
     pub(crate) fn has_changes(&self) -> bool {

@@ -95,6 +95,13 @@ fn position(reader: &mut Reader) -> Option<Position> {
 }
 
 impl State {
+    pub(crate) fn stored(&self) -> torc_txn::Stored {
+        torc_txn::Stored {
+            keys: self.keys,
+            bytes: self.bytes,
+        }
+    }
+
     /// An empty etcd is at revision 1.
     pub(crate) const EMPTY: Self = Self {
         revision: 1,

@@ -9,6 +9,8 @@ use torc_dynamodb::limits::REQUEST_BYTES_MAX;
 use torc_dynamodb::{Error, ErrorKind, Result};
 use torc_txn::{Job, JobLimits};
 
+use crate::quotas::{full, too_many_requests};
+
 /// Why the port itself does not run a request.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Refused {
@@ -93,9 +95,12 @@ pub fn is_leader_silent(failure: &Failure) -> bool {
 /// DynamoDB's error for a failure. `is_retry` says that the SDK has sent this write before.
 #[must_use]
 pub fn failed(failure: &Failure, is_retry: bool) -> Error {
-    use ErrorKind::{InternalServerError, ServiceUnavailable, Throttling};
+    use ErrorKind::{InternalServerError, ServiceUnavailable, Throttling, Validation};
     let (kind, why) = match &failure.cause {
         Cause::Busy { .. } => (Throttling, "too many requests are in flight"),
+        Cause::TooManyRequests { limit, retry_after_ms } => (Throttling, &*too_many_requests(*limit, *retry_after_ms)),
+        // SDKs would retry any other error.
+        Cause::Full { limit } => (Validation, &*full(*limit)),
         Cause::NoMemory => (
             Throttling,
             "clients hold as many bytes as they may (limits.in_flight_bytes_max), and the answer is long",

@@ -84,6 +84,10 @@ table! {
         alert "TorcLocalQuorumFragile" after "1h":
         "a bucket's local quorum needs all its replicas in a data centre, so one dead node fails requests",
         "Give it three copies in each data centre that uses it: `torc bucket set BUCKET --placement DC=3,...`.";
+    QUOTA_NEAR = "quota_near", Warning, Node, "operations/sharing.md#quotas",
+        alert "TorcQuotaNear" after "5m":
+        "a bucket or a table uses over four fifths of its bytes_max or its requests_max",
+        "Raise the quota with `torc bucket set`, or find the busy client with `torc top`.";
     NO_MAJORITY = "no_majority", Warning, Node, "operations/recovery.md#rescue-the-cluster-group",
         alert "TorcGroupWithoutMajority" after "5m":
         "the node reaches no majority of the cluster group, so members, buckets and users can't change",

@@ -151,9 +151,16 @@ fn need<'a>(endpoint: Endpoint, bucket: &'a str, query: &str, rights: &Rights) -
         E::HoldUpgrade | E::FinalizeUpgrade => Need::Admin,
         E::ImportRecord | E::ImportRecords | E::LoadEtcd | E::PutBucket | E::DropBucket => Need::Manage(bucket),
         E::Healthz | E::Readyz | E::Metrics | E::Status | E::ShowSecurity | E::ShowPace(_) => Need::Monitor,
-        E::Cluster | E::MayStop | E::MachineMayStop | E::Ring | E::Partitions | E::Stats | E::Slow | E::ShowBackup => {
-            Need::Monitor
-        }
+        E::Cluster
+        | E::MayStop
+        | E::MachineMayStop
+        | E::Ring
+        | E::Partitions
+        | E::Stats
+        | E::Slow
+        | E::Accounts
+        | E::Top
+        | E::ShowBackup => Need::Monitor,
         E::SetDatabases | E::Plan | E::Change | E::Abort | E::PlanRescue | E::Rescue => Need::Admin,
         // Whether a restore may also add users is checked later, once its body is read.
         E::BeginBackup | E::CancelBackup | E::ListBackups | E::VerifyBackup | E::PlanRestore | E::Restore => {

@@ -94,6 +94,10 @@ pub enum NodeRequest {
     Stats(usize),
     /// `SlowView`.
     Slow,
+    /// This node's `AccountsView`.
+    Accounts,
+    /// The `AccountsView` of all nodes.
+    Top,
     /// `CheckupView`.
     Checkup,
     /// `HttpReply::healthy`.
@@ -355,6 +359,8 @@ fn dispatch(
         Endpoint::Status => Route::Node(NodeRequest::Status),
         Endpoint::Stats => Route::Node(NodeRequest::Stats(query.samples.unwrap_or(SAMPLES_MAX))),
         Endpoint::Slow => Route::Node(NodeRequest::Slow),
+        Endpoint::Accounts => Route::Node(NodeRequest::Accounts),
+        Endpoint::Top => Route::Node(NodeRequest::Top),
         Endpoint::Checkup => Route::Node(NodeRequest::Checkup),
         Endpoint::ShowPace(work) => Route::Node(NodeRequest::ShowPace(work)),
         Endpoint::SetPace(work) => Route::Node(NodeRequest::SetPace(work, parse_pace(&request.body)?)),

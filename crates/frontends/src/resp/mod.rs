@@ -34,7 +34,7 @@ pub use host::key_counts::KeyCounts;
 pub use host::redirects::Redirects;
 pub use host::request::{HostRequest, RemoteCommands};
 pub use host::scope::Scope;
-pub use host::{Host, ServerFacts, Ticket, UserFacts};
+pub use host::{Activity, Host, ServerFacts, Ticket, UserFacts};
 pub use pubsub::channels::{Channels, SHORT_INBOX_BYTES};
 pub use runner::RedisPrograms;
 pub use session::shared::Shared;

@@ -25,6 +25,8 @@ pub(crate) struct Tx {
     interpreter: Option<Rc<dyn Interpreter>>,
     /// The job is a pipeline of one command.
     pub is_single_command: Cell<bool>,
+    /// The running script may add data to a full bucket: it has `allow-oom`, or has written already.
+    pub may_exceed_size: Cell<bool>,
     caller: RefCell<Option<Caller>>,
 }
 
@@ -47,6 +49,7 @@ impl Tx {
             commands,
             interpreter,
             is_single_command: Cell::new(false),
+            may_exceed_size: Cell::new(false),
             caller: RefCell::new(None),
         }
     }
@@ -81,7 +84,7 @@ impl Tx {
     pub(crate) fn check_room(&self) -> Result<()> {
         if self.context().is_full {
             Err(Error::FULL)
-        } else if self.is_out_of_room() {
+        } else if self.is_out_of_room() && !self.may_exceed_size.get() {
             Err(Error::OUT_OF_ROOM)
         } else {
             Ok(())

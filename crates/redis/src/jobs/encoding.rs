@@ -368,6 +368,11 @@ impl JobBuilder {
         self.commands += 1;
     }
 
+    /// Makes room for so many more bytes, so that a large job is not copied as it grows.
+    pub fn reserve(&mut self, bytes: usize) {
+        self.writer.out().reserve(bytes);
+    }
+
     /// The size of the job so far.
     pub fn bytes(&self) -> usize {
         self.writer.bytes()
@@ -379,7 +384,7 @@ impl JobBuilder {
     }
 
     pub fn finish(self) -> Job {
-        self.writer.finish().declaring(first_key)
+        self.writer.finish().declaring(first_key).counting(self.commands as u32)
     }
 }
 

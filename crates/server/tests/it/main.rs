@@ -69,6 +69,7 @@ mod setup;
 mod setup_nodes;
 mod shards;
 mod shared_clusters;
+mod sharing;
 mod slips;
 mod split_buckets;
 mod time_to_live;

@@ -25,6 +25,7 @@ mod listings;
 mod locks;
 mod machines;
 mod members;
+mod neighbours;
 mod old_disks;
 mod orders;
 mod paced_groups;
@@ -215,6 +216,11 @@ const SCENARIOS: &[(&str, Scenario)] = named![
     resets::a_key_is_created_on_both_sides,
     resets::a_renewal_is_cut_off,
     resets::a_set_comes_between_a_reset_and_an_increment,
+    neighbours::a_bucket_floods_a_node,
+    neighbours::a_table_has_costly_jobs,
+    neighbours::a_large_transaction_is_one_entry,
+    neighbours::all_nodes_meet_a_quota_of_requests,
+    neighbours::a_bucket_fills_up_and_is_emptied,
     resets::an_export_is_older_than_an_expiry,
     resets::an_export_has_a_deleted_share,
     resets::an_import_meets_a_newer_hash,

@@ -67,6 +67,7 @@ fn needed_feature(message: &Message) -> Option<u64> {
         | Message::Compare(_)
         | Message::CompareReply(_)
         | Message::StepAside(_)
+        | Message::Quotas(_)
         | Message::RelayWrite(_)
         | Message::RelayedWrite(..) => Some(features::RELEASE_0_5),
         Message::Forward(forward) if let Command::Update(key) = &forward.command => {

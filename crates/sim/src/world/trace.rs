@@ -189,5 +189,6 @@ fn kind_of(message: &Message) -> u64 {
         Message::Consistent(_) => 18,
         Message::Presence(_) => 19,
         Message::StepAside(_) => 21,
+        Message::Quotas(_) => 22,
     }
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::pin::Pin;
 use std::rc::Rc;
+use std::sync::Arc;
 
 use bytes::Bytes;
 
@@ -61,6 +62,11 @@ impl Languages {
         } else {
             language.check(job)
         }
+    }
+
+    /// See [`Language::table_of`].
+    pub fn table_of(&self, job: &Job) -> Option<Arc<str>> {
+        self.find(job.language())?.table_of(job)
     }
 
     pub fn has(&self, id: LanguageId) -> bool {
@@ -123,6 +129,7 @@ impl fmt::Debug for Languages {
 /// A language as a trait object. Its future and the database's own work share one allocation for each job.
 pub(crate) trait DynLanguage: TrimSweeper {
     fn check(&self, job: Job) -> Option<Job>;
+    fn table_of(&self, job: &Job) -> Option<Arc<str>>;
     fn later_keys<'a>(&self, job: &'a Job) -> Vec<&'a [u8]>;
     fn declare<'a>(&self, job: &'a Job, visit: &mut dyn FnMut(&[&'a [u8]]) -> bool) -> Option<Job>;
     fn divide<'a>(&self, job: &'a Job, part_of: &mut dyn FnMut(&[&'a [u8]]) -> Option<usize>) -> Vec<Job>;
@@ -139,6 +146,10 @@ pub(crate) trait DynLanguage: TrimSweeper {
 impl<L: Language> DynLanguage for L {
     fn check(&self, job: Job) -> Option<Job> {
         Language::check(self, job)
+    }
+
+    fn table_of(&self, job: &Job) -> Option<Arc<str>> {
+        Language::table_of(self, job)
     }
 
     fn later_keys<'a>(&self, job: &'a Job) -> Vec<&'a [u8]> {

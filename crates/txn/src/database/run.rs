@@ -20,7 +20,7 @@ use crate::tx::Tx;
 /// A running job. It yields `None` if its replies are in the write set. An error aborts the job.
 pub(crate) type Coroutine = Pin<Box<dyn Future<Output = Result<Option<Ending>>>>>;
 
-pub(crate) async fn run(language: Rc<impl Language>, tx: Rc<Tx>, call: CallId, job: Job) -> Result<Option<Ending>> {
+pub(crate) async fn run<L: Language>(language: Rc<L>, tx: Rc<Tx>, call: CallId, job: Job) -> Result<Option<Ending>> {
     if !tx.state().write_set.is_new {
         if let Some(record) = tx.get(&names::answer(call.caller, call.lane)).await {
             match Answer::decode(&record) {
@@ -34,7 +34,8 @@ pub(crate) async fn run(language: Rc<impl Language>, tx: Rc<Tx>, call: CallId, j
         tx.state().write_set.is_new = true;
     }
     open(&tx).await?;
-    if job.may_write() && tx.state().has_size() && ![FEED_LANGUAGE, GROUP_LANGUAGE].contains(&job.language()) {
+    let has_heads = L::KEY_PREFIX.is_none() && ![FEED_LANGUAGE, GROUP_LANGUAGE].contains(&job.language());
+    if job.may_write() && tx.state().has_size() && has_heads {
         let has_room = Box::pin(eviction::make_room(&tx)).await;
         let mut state = tx.state();
         state.settle();

@@ -1,10 +1,25 @@
 //! What the driver can ask or tell a database between jobs, about its expiry sweep, its locks and its splits.
 
+use bytes::Bytes;
+
 use crate::database::Database;
+use crate::model::names;
+use crate::model::size_limit::Stored;
 use crate::model::slots::SlotRange;
 use crate::model::sweep::SweepFailure;
 use crate::state::background::backlog::{BEHIND_MS_MIN, CREDIT_MIN, SweepBacklog};
 use crate::state::group::Group;
+
+/// See [`Database::contents`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Contents {
+    pub keys: u64,
+    /// Changes when the records of keys do.
+    pub version: u64,
+    /// The first eight bytes of the lowest name of an element, and of a head. The names of each are spread evenly over
+    /// the next [`PLACES`](names::PLACES) numbers.
+    pub spaces: [u64; 2],
+}
 
 impl Database {
     /// The backlog as of the last step of the sweep. Work that keeps failing counts as at least one record.
@@ -18,6 +33,37 @@ impl Database {
             }
         }
         backlog
+    }
+
+    /// Takes the keys that [sampled](crate::Tx::sample_key) jobs have used. An operation may use a key twice in a row.
+    pub fn take_sampled_keys(&self) -> Vec<Bytes> {
+        let mut keys = std::mem::take(&mut self.tx.state().sampled_keys);
+        keys.dedup();
+        keys
+    }
+
+    /// What the group holds, if that is counted.
+    pub fn stored(&self) -> Option<Stored> {
+        let state = self.tx.state();
+        let bytes = if state.counts_bytes() { state.root.bytes } else { None };
+        let counted = bytes.map(|bytes| Stored {
+            keys: state.root.keys,
+            bytes: bytes.saturating_sub(state.retained_bytes()),
+        });
+        state.reported.or(counted)
+    }
+
+    /// What an estimate of an unsplit bucket's size needs; `None` before the first job.
+    pub fn contents(&self) -> Option<Contents> {
+        let root = self.tx.state().stored_root?;
+        Some(Contents {
+            keys: root.keys,
+            version: root
+                .revision
+                .wrapping_add(root.cleanups_swept)
+                .wrapping_sub(root.keys << 32),
+            spaces: names::spaces_of_keys(root.generation()),
+        })
     }
 
     /// The tasks of the sweep that fail.

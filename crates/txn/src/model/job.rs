@@ -8,6 +8,7 @@
 //! ```
 
 use std::ops::Range;
+use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 
@@ -37,6 +38,16 @@ pub struct Job {
     bytes: Bytes,
     /// Where in `bytes` the declared key lies; `0..0` if there is none.
     key: Range<u32>,
+    /// This field and the next are not encoded, so only the node that has made the job knows them.
+    requests: u32,
+    tables: Option<Arc<[TableUse]>>,
+}
+
+/// A table that a job reads or writes, in a language that has tables.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TableUse {
+    pub name: Arc<str>,
+    pub adds_data: bool,
 }
 
 /// The encoded replies of a job. There are none if the first one exceeded [`Job::replies_bytes_max`].
@@ -61,7 +72,41 @@ impl Job {
             JobLimits::LARGE.job_bytes
         };
         let is_valid = (flags_at(&bytes) + 1..=bytes_max).contains(&bytes.len());
-        is_valid.then_some(Self { bytes, key: 0..0 })
+        is_valid.then(|| Self::of(bytes))
+    }
+
+    fn of(bytes: Bytes) -> Self {
+        Self {
+            bytes,
+            key: 0..0,
+            requests: 0,
+            tables: None,
+        }
+    }
+
+    /// Says how many requests of clients the job stands for, in accounts and quotas.
+    #[must_use]
+    pub fn counting(self, requests: u32) -> Self {
+        Self { requests, ..self }
+    }
+
+    /// Says to which tables' accounts and quotas the job belongs.
+    #[must_use]
+    pub fn using(self, tables: Arc<[TableUse]>) -> Self {
+        let tables = Some(tables);
+        Self { tables, ..self }
+    }
+
+    /// See [`Self::counting`]. The node's own jobs have none.
+    #[inline]
+    pub fn requests(&self) -> u32 {
+        self.requests
+    }
+
+    /// See [`Self::using`].
+    #[inline]
+    pub fn tables(&self) -> &[TableUse] {
+        self.tables.as_deref().unwrap_or_default()
     }
 
     #[inline]
@@ -206,10 +251,7 @@ impl JobWriter {
 
     /// The job, without a declared key.
     pub fn finish(self) -> Job {
-        Job {
-            bytes: self.0.into(),
-            key: 0..0,
-        }
+        Job::of(self.0.into())
     }
 
     #[inline]

@@ -16,6 +16,8 @@ pub const PIPELINE_BYTES: usize = 1 << 20;
 pub(crate) const PIPELINE_WORK: usize = 10_000;
 /// A job pauses after this much work, so that the node's other duties go on.
 pub const PAUSE_WORK: usize = 1_000;
+/// The keys of one job in so many are sampled.
+pub const SAMPLED_JOBS: u64 = 16;
 /// The most records that one scan asks for, and that one step of the expiry sweep deletes.
 pub const PAGE_RECORDS_MAX: u32 = 1_000;
 /// An answer is kept far longer than any node repeats a call.

@@ -8,6 +8,38 @@ pub struct Size {
     pub eviction: Eviction,
 }
 
+/// How much a bucket, a table or a part of one holds.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Stored {
+    pub keys: u64,
+    /// Of keys and values, before compression.
+    pub bytes: u64,
+}
+
+impl Stored {
+    #[must_use]
+    pub fn plus(self, other: Self) -> Self {
+        Self {
+            keys: self.keys.saturating_add(other.keys),
+            bytes: self.bytes.saturating_add(other.bytes),
+        }
+    }
+
+    #[must_use]
+    pub fn minus(self, other: Self) -> Self {
+        Self {
+            keys: self.keys.saturating_sub(other.keys),
+            bytes: self.bytes.saturating_sub(other.bytes),
+        }
+    }
+
+    #[must_use]
+    pub fn times(self, factor: f64) -> Self {
+        let [keys, bytes] = [self.keys, self.bytes].map(|number| (number as f64 * factor).round() as u64);
+        Self { keys, bytes }
+    }
+}
+
 /// Which keys are evicted: Redis's `maxmemory-policy`. The discriminants are stored.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Eviction {

@@ -3,8 +3,11 @@
 use std::any::Any;
 use std::rc::Rc;
 
+use bytes::Bytes;
+
 use crate::model::context::JobContext;
 use crate::model::root::Root;
+use crate::model::size_limit::Stored;
 use crate::state::background::backlog::SweepCounts;
 use crate::state::background::counts::{ExpiringKeys, SizeCount};
 use crate::state::background::failures::SweepFailures;
@@ -41,6 +44,10 @@ pub(crate) struct State {
     pub count: Option<SizeCount>,
     /// The approximate size of an unsplit bucket, as last given to `Tx::estimate_size`.
     pub estimated_bytes: u64,
+    /// The size that a language without heads has last reported.
+    pub reported: Option<Stored>,
+    /// The keys that sampled jobs have used, until the driver takes them.
+    pub sampled_keys: Vec<Bytes>,
     /// What the leader remembers of the use of keys, to choose which to evict.
     pub uses: KeyUses,
     /// The keys that have changed recently, for clients that cache them.

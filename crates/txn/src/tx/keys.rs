@@ -18,6 +18,7 @@ impl Tx {
     /// The head of a key. A key that has expired is deleted first.
     pub async fn head(&self, key: &[u8]) -> Result<Option<Head>> {
         self.work(1).await;
+        self.sample_key(key);
         let record = match self.find_head(key) {
             Some(record) => record,
             None => Box::pin(self.load_head(key)).await,

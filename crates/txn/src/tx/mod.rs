@@ -3,6 +3,7 @@
 //! Each `await` may yield a step to the driver. It may also be the job's last: an aborted job is dropped, and its
 //! writes are rolled back. So languages handle neither failed reads nor the limit on writes.
 
+mod accounts;
 pub(crate) mod changed_keys;
 pub(crate) mod events;
 pub(crate) mod forks;

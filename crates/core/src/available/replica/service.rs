@@ -375,7 +375,8 @@ impl LocalReplica {
             };
             lost_dots |= is_damaged && may_have_held_dots(&key, site);
             let sent = sent_timestamp(&change);
-            let change = above_clear(&key, change, self.cleared.at(&key));
+            let cleared_at = self.cleared.at(&key);
+            let change = above_clear(&key, change, cleared_at);
             let changed = if is_obsolete {
                 site.record_cleaned_up(&key);
                 Changed::Removed
@@ -400,6 +401,11 @@ impl LocalReplica {
                         None => site.trees.delta(&key, old, Some(record)),
                     });
                     site.field_counts.on_write(&key, old, Some(record), commit);
+                    if !site.census.is_idle() {
+                        let place = site.routing.place_of(&key);
+                        let change = [old.flatten(), Some(&**record)];
+                        site.census.on_write(place, &key, change, cleared_at, site.now.wall);
+                    }
                     held.current = Current::Known(Some(Arc::clone(record)));
                     held.last_commit = commit;
                     let bucket = site.bucket(key.bucket());

@@ -283,9 +283,14 @@ impl BucketGroup {
         };
     }
 
+    /// The service, if this node leads the group.
+    pub(crate) fn serving(&self) -> Option<&Service> {
+        self.member.as_ref()?.service.as_ref()
+    }
+
     /// Passes the calls of this turn to the leader together, so that their records can be prefetched into the
-    /// processor's cache at once.
-    pub(crate) fn pass_calls_on(&mut self, site: &mut Site) {
+    /// processor's cache at once. `groups` of this bucket are due in this turn.
+    pub(crate) fn pass_calls_on(&mut self, groups: usize, site: &mut Site) {
         if site.now.time >= self.check_at {
             self.check(site);
         }
@@ -299,7 +304,7 @@ impl BucketGroup {
             ..
         }) = &mut self.member
         {
-            service.renew_steps();
+            service.renew_steps(groups);
             if let Some(leader) = leader.filter(|leader| leader.node == site.id) {
                 let take = |request| service.take(site.id, request, &raft_log.share, site);
                 self.calls.take_unsent(leader, site.now.time, take);

@@ -1,11 +1,12 @@
 //! The leader's job queue: decides which job runs next. A *call* asks a group to run a *job*, a batch of commands. New
-//! calls run in the order of their arrival, after those that [`BlockedJobs`] has woken.
+//! calls run in the order of their arrival, after those that [`BlockedJobs`] has woken. Tables take turns.
 
-use std::collections::VecDeque;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use torc_txn::{Blocking, CallId, Job};
 
+use crate::base::fair_queue::FairQueue;
 use crate::base::id::NodeId;
 use crate::base::map::FastMap;
 use crate::base::time::Time;
@@ -16,23 +17,36 @@ use crate::consistent::leader::queued_call::{QueuedCall, Rank, weight};
 use crate::protocol::consistent::CallRequest;
 use crate::site::Site;
 
+/// The largest job that a full queue takes for a table that has no other.
+const LIGHT_JOB_BYTES_MAX: usize = 16 << 10;
+
 #[derive(Debug, Default)]
 pub(crate) struct Queue {
     /// All calls from their arrival to their answer. A repeat of one of them is ignored.
     open: FastMap<CallId, Rank>,
     arrivals: u64,
-    ready: VecDeque<QueuedCall>,
+    /// By their tables.
+    ready: FairQueue<Option<Arc<str>>, QueuedCall>,
     ready_bytes: usize,
     pub blocked: BlockedJobs,
 }
 
 impl Queue {
     /// Enqueues a call. A full queue drops it, and the caller will resend it. Calls of this node's clients are never
-    /// dropped, since their jobs are in its memory anyway.
-    pub(crate) fn push(&mut self, from: NodeId, request: CallRequest, share: &BudgetShare, site: &Site) {
+    /// dropped, since their jobs are in its memory anyway. Nor is the only call of a table while others fill the queue.
+    pub(crate) fn push(
+        &mut self,
+        from: NodeId,
+        request: CallRequest,
+        table: Option<Arc<str>>,
+        share: &BudgetShare,
+        site: &Site,
+    ) {
         let now = site.now.time;
         let is_own = from == site.id;
-        if !(is_own || share.for_jobs().admits(self.ready_bytes as u64)) || self.open.contains_key(&request.call) {
+        let is_light = || request.job.as_bytes().len() <= LIGHT_JOB_BYTES_MAX && !self.ready.has(&table);
+        let has_room = is_own || share.for_jobs().admits(self.ready_bytes as u64) || (table.is_some() && is_light());
+        if !has_room || self.open.contains_key(&request.call) {
             return;
         }
         self.arrivals += 1;
@@ -42,6 +56,7 @@ impl Queue {
             call: request.call,
             ready_bytes: if is_own { 0 } else { weight(&request.job, &[]) },
             job: request.job,
+            table: table.clone(),
             wait_ends: now.plus_ms(u64::from(request.wait_ms).min(WAIT_MS_MAX)),
             deadline: now.plus_ms(request.left_ms.into()),
             rank: Rank {
@@ -58,7 +73,12 @@ impl Queue {
         };
         self.open.insert(queued.call, queued.rank);
         self.ready_bytes += queued.ready_bytes;
-        self.ready.push_back(queued);
+        self.ready.push(table, queued);
+    }
+
+    /// Counts the steps that a call has taken against the other calls of its table.
+    pub(crate) fn charge(&mut self, queued: &QueuedCall, steps: usize) {
+        self.ready.charge(&queued.table, steps as u64);
     }
 
     /// The call that runs next: a woken waiter, else one whose wait has ended, else the oldest new call.
@@ -67,7 +87,7 @@ impl Queue {
         loop {
             let unparked = self.blocked.pop_woken().or_else(|| self.blocked.pop_ended(now));
             let queued = unparked.or_else(|| {
-                let queued = self.ready.pop_front()?;
+                let queued = self.ready.pop()?;
                 self.ready_bytes -= queued.ready_bytes;
                 Some(queued)
             })?;
@@ -80,7 +100,7 @@ impl Queue {
     /// Like `pop`, but only if that call is read-only. Used while writes are held back.
     pub(crate) fn pop_read(&mut self, now: Time) -> Option<QueuedCall> {
         while self.blocked.first_woken().is_none() {
-            let queued = self.ready.pop_front_if(|queued| !queued.job.may_write())?;
+            let queued = self.ready.pop_if(|queued| !queued.job.may_write())?;
             self.ready_bytes -= queued.ready_bytes;
             if self.is_wanted(&queued, now) {
                 return Some(queued);
@@ -109,16 +129,16 @@ impl Queue {
 
     /// Frees the new calls that nobody waits for any more.
     pub(crate) fn drop_late(&mut self, now: Time) {
-        self.ready.retain(|queued| {
+        self.ready.extract(|queued| {
             let is_open = self.open.get(&queued.call) == Some(&queued.rank);
             if is_open && now <= queued.deadline {
-                return true;
+                return false;
             }
             if is_open {
                 self.open.remove(&queued.call);
             }
             self.ready_bytes -= queued.ready_bytes;
-            false
+            true
         });
     }
 
@@ -170,7 +190,7 @@ impl Queue {
     /// Drops the calls of nodes that may be dead, so that no element is popped for a client that is gone. A node that
     /// is alive resends its calls.
     pub(crate) fn drop_calls_of(&mut self, is_away: impl Fn(NodeId) -> bool) {
-        let all = self.blocked.calls().chain(&self.ready);
+        let all = self.blocked.calls().chain(self.ready.iter());
         let calls: Vec<CallId> = all
             .filter(|queued| is_away(queued.from))
             .map(|queued| queued.call)

@@ -18,6 +18,8 @@ pub(crate) struct QueuedCall {
     pub from: NodeId,
     pub call: CallId,
     pub job: Job,
+    /// The table in whose lane the call waits.
+    pub table: Option<std::sync::Arc<str>>,
     /// A blocking job, such as `BLPOP`, waits for data until then.
     pub wait_ends: Time,
     /// The caller has given up by then, so the job must not begin later.

@@ -6,13 +6,15 @@
 //! waits until all earlier entries are committed and a majority has acknowledged a new heartbeat ([`ReadIndex`]).
 //! Either way a majority followed this leader after the jobs had run.
 
+mod ending;
 mod prefetch;
 
 use std::collections::{BTreeSet, VecDeque};
 
 use bytes::Bytes;
+use torc_txn::feed::Write;
 use torc_txn::groups::GROUP_LANGUAGE;
-use torc_txn::{CallId, Database, Done, Ending, Error, Given, Job, JobContext, Range, Step};
+use torc_txn::{CallId, Database, Done, Error, Given, Job, JobContext, Range, Step};
 
 use crate::base::id::{BucketId, NodeId, Token};
 use crate::base::limits::{JOB_MS_MAX, RAFT_APPEND_BYTES_MAX};
@@ -30,7 +32,6 @@ use crate::consistent::settings::TURN_STEPS;
 use crate::model::key::RecordKey;
 use crate::model::storage::{CachedRecords, StoreError, StoreReply};
 use crate::protocol::consistent::{Answer, CallRequest};
-use crate::protocol::effect::Notice;
 use crate::site::Site;
 
 /// The most rounds in flight. Meanwhile the next one is batched.
@@ -38,6 +39,10 @@ const ROUNDS_MAX: usize = 2;
 /// While a job waits for the disk, up to this many of its later records are prefetched, and the first records of as
 /// many later jobs.
 const LOOK_AHEAD: usize = 64;
+/// So many writes of a finished job enter the open entry in one turn.
+const SLICE_WRITES: usize = 4_096;
+/// The least steps that one of a bucket's many groups gets in a turn.
+const GROUP_STEPS_MIN: usize = 250;
 /// Balancing does not restart a job at another leader once it has run for this many milliseconds.
 const LONG_JOB_MS: u64 = 100;
 /// While the log has too many entries ([`BudgetShare::is_long`]), new ones are proposed at least this many milliseconds
@@ -93,6 +98,8 @@ enum State {
     Ready(Given),
     Getting(Token, RecordKey),
     Scanning(Token, Range),
+    /// The job is over, and these of its many writes have yet to enter the open entry.
+    Writing(Box<Done>, std::vec::IntoIter<Write>),
 }
 
 #[derive(Debug)]
@@ -173,7 +180,13 @@ impl Service {
             request.job = job;
         }
         self.callers.insert(from);
-        self.queue.push(from, request, share, site);
+        // Finding the table of another node's job takes time, and matters only if the job has to wait.
+        let table = match request.job.tables().first() {
+            Some(table) => Some(table.name.clone()),
+            None if from != site.id && self.queue.has_work() => self.database.languages().table_of(&request.job),
+            None => None,
+        };
+        self.queue.push(from, request, table, share, site);
     }
 
     /// The client of a blocking call has gone.
@@ -266,8 +279,10 @@ impl Service {
         site: &mut Site,
     ) -> bool {
         let Some(running) = &mut self.running else { return false };
-        let State::Ready(given) = &mut running.state else {
-            return false;
+        let given = match &mut running.state {
+            State::Ready(given) => given,
+            State::Writing(..) => return self.write_slice(share, site),
+            State::Getting(..) | State::Scanning(..) => return false,
         };
         let mut given = std::mem::take(given);
         if site.now.time >= running.deadline {
@@ -283,6 +298,15 @@ impl Service {
         // A read from the table counts as a step too.
         let steps = 1 + (self.database.table().hits() - hits) as usize;
         self.steps_left = self.steps_left.saturating_sub(steps);
+        let steps = match &step {
+            Step::Pause => TURN_STEPS,
+            Step::Scan(range) => range.records_max as usize,
+            Step::Get(_) | Step::Done(_) => steps,
+        };
+        running
+            .queued
+            .iter()
+            .for_each(|queued| self.queue.charge(queued, steps));
         let state = match step {
             Step::Get(name) => self.get(&name, storage, site),
             Step::Scan(range) => self.scan(range, site),
@@ -290,19 +314,13 @@ impl Service {
                 self.steps_left = 0;
                 State::Ready(Given::Nothing)
             }
+            Step::Done(mut done) if done.writes.len() > SLICE_WRITES => {
+                self.database.table().reserve(&done.writes);
+                let writes = std::mem::take(&mut done.writes);
+                State::Writing(Box::new(done), writes.into_iter())
+            }
             Step::Done(done) => {
-                site.stats.expired_keys += u64::from(done.deleted.expired);
-                site.stats.evicted_keys += u64::from(done.deleted.evicted);
-                site.stats.dropped_changes += u64::from(done.deleted.dropped_changes);
-                site.stats.damaged_records += u64::from(done.deleted.malformed);
-                if done.deleted.unswept_trims > 0 {
-                    site.notice(Notice::TrimUnswept { bucket: self.bucket });
-                }
-                let queued = running.queued.take();
-                let may_end_wide_lock = running.may_end_wide_lock;
-                self.running = None;
-                self.end(queued, done, share, site.now.time);
-                self.gathering.may_end_wide_lock |= may_end_wide_lock && !self.gathering.answers.is_empty();
+                self.finish(done, share, site);
                 return true;
             }
         };
@@ -422,7 +440,7 @@ impl Service {
                 page.map(|page| Given::Page(self.database.table().over(page, range)))
             }
             (State::Getting(..), _) if active(Mutant::UnreadIsNil) => Some(Given::Record(None)),
-            (State::Getting(..) | State::Ready(_), _) => None,
+            (State::Getting(..) | State::Ready(_) | State::Writing(..), _) => None,
         };
         if given.is_none() {
             // If the record is damaged and other members have it, this leader's term ends before the client sees the
@@ -432,66 +450,15 @@ impl Service {
         running.state = State::Ready(given.unwrap_or(Given::Nothing));
     }
 
-    fn end(&mut self, queued: Option<QueuedCall>, done: Done, share: &BudgetShare, now: Time) {
-        let is_dropped = (active(Mutant::RefusalUnlogged) && done.writes.len() == 1)
-            || (active(Mutant::ExpiryUnlogged) && queued.as_ref().is_some_and(|queued| !queued.job.may_write()));
-        if !is_dropped {
-            self.database.table().write(done.writes);
-        }
-        self.gathering.bytes += done
-            .published
-            .iter()
-            .map(|(channel, message)| channel.len() + message.len())
-            .sum::<usize>();
-        self.gathering.published.extend(done.published);
-        self.gathering.jobs.extend(done.jobs);
-        self.queue.blocked.signal(done.signals);
-        if done.wakes_all {
-            self.queue.blocked.signal_all();
-        }
-        let Some(queued) = queued else {
-            self.is_sweep_due = matches!(done.ending, Ending::Swept { is_more: true });
-            self.has_swept = true;
-            return;
-        };
-        self.is_sweep_due |= done.wakes_sweep;
-        let answer = match done.ending {
-            Ending::Answered(replies) => Answer::Done(replies),
-            Ending::TimedOut(replies) => Answer::TimedOut(replies),
-            Ending::Waits(signals) => return self.queue.wait(queued, signals, share),
-            // The call was cancelled while its job waited for the store. The job has claimed its keys since, so the
-            // state machine must be told of the cancellation again.
-            Ending::Blocked(_) if !self.queue.is_open(&queued) => {
-                self.is_sweep_due |= self.database.on_cancelled(queued.call);
-                return;
-            }
-            Ending::Blocked(signal) => return self.queue.block(queued, signal, share),
-            Ending::Redirected(redirect) => Answer::Redirected(redirect),
-            Ending::Stale | Ending::Swept { .. } => return self.queue.close(queued.call),
-        };
-        let round = if done.is_provisional {
-            &mut self.provisional
-        } else {
-            &mut self.gathering
-        };
-        if let Answer::Done(replies) | Answer::TimedOut(replies) = &answer {
-            if replies.0.is_empty() {
-                self.queue.blocked.on_no_room(&queued, now);
-            }
-            round.bytes += replies.0.len();
-        }
-        round.answers.push((queued.from, queued.call, answer));
-    }
-
     fn has_round(&self, raft_log: &RaftLog) -> bool {
         let Round { answers, jobs, .. } = &self.gathering;
         let has_gathered = self.open_bytes() > 0 || !answers.is_empty() || !jobs.is_empty();
-        has_gathered && self.rounds.len() < ROUNDS_MAX && raft_log.raft.may_propose()
+        has_gathered && !self.is_writing() && self.rounds.len() < ROUNDS_MAX && raft_log.raft.may_propose()
     }
 
-    /// Renews the allowance of steps for a new turn of the node.
-    pub(crate) fn renew_steps(&mut self) {
-        self.steps_left = TURN_STEPS;
+    /// Renews the allowance of steps for a new turn of the node. So many groups of this bucket share it.
+    pub(crate) fn renew_steps(&mut self, groups: usize) {
+        self.steps_left = (TURN_STEPS / groups.max(1)).max(GROUP_STEPS_MIN);
     }
 
     /// Ends the node's turn: closes the gathered round, and proposes its entry or sends its heartbeat.

@@ -20,7 +20,7 @@ use std::rc::Rc;
 use bytes::Bytes;
 use torc_txn::{JobLimits, Languages, TableCache};
 
-use crate::base::id::{GroupId, NodeId, Token};
+use crate::base::id::{BucketId, GroupId, NodeId, Token};
 use crate::base::limits::GROUP_BYTES_MAX;
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
@@ -283,12 +283,35 @@ impl Groups {
         for (id, node) in self.balance.next_step(&self.groups, site) {
             self.with(id, site, |group, site| group.pass_to(node, site));
         }
-        for id in self.index.due_at(site.now.time) {
-            self.with_storage(id, storage.as_deref_mut(), site, BucketGroup::pass_calls_on);
+        let due = self.index.due_at(site.now.time);
+        let groups = self.working_groups(&due, site);
+        for id in due {
+            let bucket = site.routing.ring().cluster().slot_group(id).map(|group| group.bucket);
+            let groups = bucket.and_then(|bucket| groups.get(&bucket)).copied().unwrap_or(1);
+            self.with_storage(id, storage.as_deref_mut(), site, |group, site| {
+                group.pass_calls_on(groups, site)
+            });
             self.with(id, site, BucketGroup::end_turn);
         }
         self.due = self.index.next_due();
         self.logs = self.index.logs();
+    }
+
+    /// For each split bucket, how many of these groups have jobs to run here.
+    fn working_groups(&self, due: &[GroupId], site: &Site) -> BTreeMap<BucketId, usize> {
+        let mut counts = BTreeMap::new();
+        for id in due {
+            if let Some(mapped) = site.routing.ring().cluster().slot_group(*id)
+                && self
+                    .groups
+                    .get(id)
+                    .and_then(BucketGroup::serving)
+                    .is_some_and(|it| it.queue.has_work())
+            {
+                *counts.entry(mapped.bucket).or_default() += 1;
+            }
+        }
+        counts
     }
 
     /// Adapts to a new ring: adds the groups that were founded, and forgets those of which nothing is left.

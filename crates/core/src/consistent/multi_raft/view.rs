@@ -54,6 +54,20 @@ impl Groups {
         sum
     }
 
+    pub(crate) fn leads(&self, group: GroupId) -> bool {
+        self.groups.get(&group).and_then(BucketGroup::serving).is_some()
+    }
+
+    /// The groups that this node leads, each with its bucket.
+    pub(crate) fn led(&self, site: &Site) -> impl Iterator<Item = (BucketId, &torc_txn::Database)> {
+        let cluster = site.routing.ring().cluster();
+        let led = self
+            .groups
+            .iter()
+            .filter_map(|(id, group)| Some((*id, group.serving()?)));
+        led.filter_map(|(id, service)| Some((cluster.bucket_of(id)?, &service.database)))
+    }
+
     /// The failing tasks of the sweep, in all groups that this node leads.
     pub(crate) fn sweep_failures(&self) -> Vec<(BucketId, SweepFailure)> {
         let mut failures = Vec::new();

@@ -135,8 +135,9 @@ fn pack_failure(failure: &Failure) -> v1::Failed {
         Cause::Redis(text) => with_text(&mut failed, text, REDIS),
         Cause::Unavailable(text) => with_text(&mut failed, text, UNAVAILABLE),
         Cause::NoSuchBucket => NO_SUCH_BUCKET,
-        Cause::NoMemory => NO_MEMORY,
-        Cause::DiskFull => DISK_FULL,
+        // Only the client's own node refuses for a quota.
+        Cause::NoMemory | Cause::TooManyRequests { .. } => NO_MEMORY,
+        Cause::DiskFull | Cause::Full { .. } => DISK_FULL,
         Cause::RequestIdReused => REQUEST_ID_REUSED,
         Cause::WrongType => WRONG_TYPE,
         Cause::Siblings => SIBLINGS,

@@ -64,12 +64,28 @@ impl BucketView {
             siblings_max: bucket.siblings_max,
             api: (bucket.api == Api::Etcd).then_some(BucketApi::Etcd),
             bytes_max: Some(bucket.size.bytes_max).filter(|bytes| *bytes > 0),
+            requests_max: Some(bucket.requests_max).filter(|requests| *requests > 0),
             eviction: (bucket.size != Default::default()).then(|| bucket.size.eviction.name().to_owned()),
             groups: Some(bucket.groups).filter(|groups| *groups > 0),
             pipeline_order: (bucket.pipeline_order == PipelineOrder::Key).then_some(OrderScope::Key),
             placement: PlacementView::of(ring.cluster().wanted_by(bucket.id)),
             items: None,
             bytes: None,
+        }
+    }
+
+    /// A table or a global index, with the copies and the storage of the tables' bucket. An index has no quota.
+    #[must_use]
+    pub fn of_table(name: String, mode: BucketMode, tables_bucket: &Bucket, ring: &Ring) -> Self {
+        let table = name.strip_prefix(torc_core::access::TABLE_PREFIX);
+        let quota = table.and_then(|table| tables_bucket.table_quotas.get(table));
+        Self {
+            mode,
+            value_bytes_max: torc_dynamodb::limits::ITEM_BYTES_MAX as u32,
+            bytes_max: quota.map(|quota| quota.bytes_max).filter(|bytes| *bytes > 0),
+            requests_max: quota.map(|quota| quota.requests_max).filter(|requests| *requests > 0),
+            name,
+            ..Self::of(tables_bucket, ring)
         }
     }
 }

@@ -55,9 +55,12 @@ pub struct BucketView {
     /// Which protocols reach the bucket. It is left out for `keys`, the default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub api: Option<BucketApi>,
-    /// The size of a consistent bucket that has a limit, in bytes.
+    /// The size limit, in bytes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bytes_max: Option<u64>,
+    /// The most requests in a second, at all nodes together.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub requests_max: Option<u32>,
     /// Which keys it evicts at that size, in the words of Redis's `maxmemory-policy`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub eviction: Option<String>,
@@ -195,6 +198,9 @@ pub struct BucketSettings {
     /// 0 takes the limit away.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub bytes_max: Option<u64>,
+    /// In each second, at all nodes together. 0 takes the limit away.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub requests_max: Option<u32>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub eviction: Option<String>,
     /// Makes a new consistent bucket a split one, with so many groups at least. A higher number splits groups.

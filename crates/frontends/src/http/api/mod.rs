@@ -4,6 +4,7 @@
 //! A command may talk to a node of another release. So an answer's type ignores unknown fields, takes unknown words,
 //! and has a default for each field that the previous release lacks. A request's type refuses unknown fields.
 
+mod accounts;
 mod activity;
 mod backups;
 mod buckets;
@@ -15,6 +16,7 @@ mod security;
 mod status;
 mod words;
 
+pub use accounts::{AccountView, AccountsView, BUSIEST_MAX, CallerView};
 pub use activity::{SAMPLES_MAX, SLOW_REQUESTS_MAX, Sample, SlowRequest, SlowView, StatsView};
 pub use backups::{
     BackupContent, BackupJob, BackupJobKind, BackupJobState, BackupStatus, BackupView, BackupsView, NewBackup, Restore,

@@ -26,6 +26,7 @@ pub(super) fn all() -> Map<String, Value> {
     answers.subschema_for::<api::Rotated>();
     answers.subschema_for::<api::SecurePlan>();
     answers.subschema_for::<api::SlowView>();
+    answers.subschema_for::<api::AccountsView>();
     answers.subschema_for::<api::StatsView>();
     answers.subschema_for::<api::StatusView>();
     answers.subschema_for::<api::UserChanged>();

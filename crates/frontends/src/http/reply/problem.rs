@@ -373,6 +373,11 @@ impl From<Failure> for Problem {
                     format!("too many requests are in flight; try again after {retry_after_ms} ms"),
                 )
             },
+            Cause::TooManyRequests { limit, retry_after_ms } => Self {
+                retry_after_ms: Some(retry_after_ms),
+                ..Self::new(Code::Busy, crate::quotas::too_many_requests(limit, retry_after_ms))
+            },
+            Cause::Full { limit } => Self::new(Code::DiskFull, crate::quotas::full(limit)),
             Cause::NoMemory => Self {
                 retry_after_ms: Some(NO_MEMORY_RETRY_AFTER_MS),
                 ..Self::new(Code::Busy, NO_MEMORY)

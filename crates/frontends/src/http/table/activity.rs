@@ -3,7 +3,7 @@
 use http::Method;
 
 use crate::http::request::query::Parameter;
-use crate::http::table::resources::{RELAY_ERRORS, ok, show_of_node};
+use crate::http::table::resources::{RELAY_ERRORS, ok, show, show_of_node};
 use crate::http::table::{Content, Endpoint, Operation, Resource, Tail};
 
 pub(super) const STATS: Resource = Resource {
@@ -28,6 +28,27 @@ pub(super) const SLOW: Resource = Resource {
         Endpoint::Slow,
         "This node's last slow requests.",
         &[ok("The newest first.", &[], Content::Json("Slow"))],
+    )],
+};
+
+pub(super) const ACCOUNTS: Resource = Resource {
+    prefix: "/v1/accounts",
+    tail: Tail::Nothing,
+    operations: &[show_of_node(
+        Endpoint::Accounts,
+        "What this node holds of each bucket and table, and who asks it most.",
+        &[ok("The accounts.", &[], Content::Json("Accounts"))],
+    )],
+};
+
+pub(super) const TOP: Resource = Resource {
+    prefix: "/v1/top",
+    tail: Tail::Nothing,
+    operations: &[show(
+        Endpoint::Top,
+        "The accounts of all nodes, added up.",
+        &[ok("The accounts.", &[], Content::Json("Accounts"))],
+        &[],
     )],
 };
 

@@ -138,6 +138,8 @@ pub(crate) enum Endpoint {
     Stats,
     /// This node's last slow requests.
     Slow,
+    Accounts,
+    Top,
     /// This node's check of its machine.
     Checkup,
     /// The pace of a kind of background work: whether it is paused, and its rate limit.
@@ -222,6 +224,8 @@ impl Endpoint {
             Self::Status => "status",
             Self::Stats => "stats",
             Self::Slow => "slow",
+            Self::Accounts => "accounts",
+            Self::Top => "top",
             Self::Checkup => "checkup",
             Self::ShowPace(Work::Hints) => "showHintsPace",
             Self::ShowPace(Work::AntiEntropy) => "showAntiEntropyPace",

@@ -365,6 +365,8 @@ pub(crate) static RESOURCES: &[Resource] = &[
     cluster::PARTITIONS,
     activity::STATS,
     activity::SLOW,
+    activity::ACCOUNTS,
+    activity::TOP,
     activity::CHECKUP,
     backups::BACKUP,
     backups::LIST,

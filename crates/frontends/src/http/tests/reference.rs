@@ -79,6 +79,7 @@ fn every_example_of_the_reference_fits_a_schema() {
         "Status",
         "Stats",
         "Slow",
+        "Accounts",
         "Inspected",
         "ContextParts",
         "Faults",

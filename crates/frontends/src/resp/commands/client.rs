@@ -229,11 +229,14 @@ pub(super) fn own_line(call: &Call<'_>) -> String {
             .map_or(0, |subscriber| subscriber.names(kind).len())
     };
     format!(
-        "id={} addr={} laddr= fd=0 name={} age=0 idle=0 flags=N db={} sub={} psub={} multi={} qbuf=0 qbuf-free=0 \
-         events=r cmd={} user={} resp={} lib-name={} lib-ver={}\n",
+        "id={} addr={} laddr= fd=0 name={} age={} idle=0 flags=N db={} sub={} psub={} multi={} qbuf=0 qbuf-free=0 \
+         events=r cmd={} user={} resp={} lib-name={} lib-ver={} tot-cmds={}\n",
         session.id,
         session.address,
         session.name,
+        call.host
+            .activity_of(session.id)
+            .map_or(0, |activity| activity.age_seconds),
         session.database(),
         count(SubscriptionKind::Channel),
         count(SubscriptionKind::Pattern),
@@ -246,5 +249,6 @@ pub(super) fn own_line(call: &Call<'_>) -> String {
         if session.protocol == Protocol::Resp3 { 3 } else { 2 },
         session.library,
         session.library_version,
+        session.commands,
     )
 }

@@ -12,6 +12,7 @@ use torc_redis::CLIENTS_CHANNEL;
 use crate::resp::access;
 use crate::resp::commands::call::{Call, CommandPlan};
 use crate::resp::commands::client::own_line;
+use crate::resp::host::Activity;
 use crate::resp::mailbox::ClientOrder;
 use crate::resp::pubsub::channels::VISIT_STEPS;
 use crate::resp::wire::refused::Refused;
@@ -83,16 +84,29 @@ pub(super) fn list(call: &mut Call<'_>) -> Result<String, Refused> {
     } else if args.len() > 2 {
         return Err(Refused::SYNTAX);
     }
-    let line = |Listed {
-                    id,
-                    address,
-                    name,
-                    user,
-                    is_subscriber,
-                }| match is_subscriber {
-        _ if id == call.session.id => own_line(call),
-        true => format!("id={id} addr={address} fd=0 name={name} flags=P user={user}\n"),
-        false => format!("id={id} addr={address} fd=0 name={name} flags=N user={user}\n"),
+    let line = |client: Listed| {
+        if client.id == call.session.id {
+            return own_line(call);
+        }
+        let Listed {
+            id,
+            address,
+            name,
+            user,
+            ..
+        } = &client;
+        let flags = if client.is_subscriber { 'P' } else { 'N' };
+        // Of the clients of other nodes, no activity is known.
+        let activity = call.host.activity_of(*id).map_or_else(String::new, |it| {
+            let Activity {
+                age_seconds,
+                idle_seconds,
+                commands,
+                last_command,
+            } = it;
+            format!(" age={age_seconds} idle={idle_seconds} cmd={last_command} tot-cmds={commands}")
+        });
+        format!("id={id} addr={address} fd=0 name={name} flags={flags} user={user}{activity}\n")
     };
     Ok(clients.into_iter().map(line).collect())
 }

@@ -2,7 +2,6 @@
 //! atomic and isolated. In an available bucket they run as a pipeline does, and other clients may read and write in
 //! between, except that a merging bucket runs those on one key as one update.
 
-use std::collections::LinkedList;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -27,6 +26,8 @@ use crate::resp::wire::refused::Refused;
 /// The memory that each command of a transaction first reserves for its reply. With too little, the whole transaction
 /// runs again.
 const REPLY_BYTES_EXPECTED: usize = 8;
+/// What a usual command takes in a job beside its words.
+const FRAMING_BYTES_EXPECTED: usize = 8;
 
 /// `MULTI`
 pub(crate) fn multi(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
@@ -174,7 +175,7 @@ pub(crate) fn exec(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
             call.reply.nil_array();
             Ok(CommandPlan::Replied)
         }
-        (Some(watched), Some(bucket)) => as_job(call, bucket, &watched, transaction.commands),
+        (Some(watched), Some(bucket)) => as_job(call, bucket, &watched, transaction),
         (Some(_), None) => Ok(CommandPlan::Transaction(transaction)),
     }
 }
@@ -204,16 +205,19 @@ fn as_job(
     call: &mut Call<'_>,
     bucket: BucketId,
     watched: &[(Bytes, u64)],
-    commands: LinkedList<OwnedArgs>,
+    transaction: Transaction,
 ) -> Result<CommandPlan, Refused> {
     let catalog = Arc::clone(call.host.catalog());
     let limits = call.host.job_limits();
     let name = call.session.bucket_name(&catalog);
     let mut builder = JobBuilder::transaction(watched);
-    let mut own = Vec::with_capacity(commands.len());
-    for command in commands {
+    let count = transaction.commands.len();
+    builder.reserve((transaction.words_bytes + FRAMING_BYTES_EXPECTED * count).min(limits.job_bytes));
+    let mut own = Vec::new();
+    for (at, command) in transaction.commands.into_iter().enumerate() {
         let args = command.args();
         let Some(spec) = all::find(args.at(0)).filter(|spec| spec.has(DATA) || spec.has(IN_JOB)) else {
+            own.resize_with(at, || None);
             own.push(Some(command));
             continue;
         };
@@ -228,16 +232,16 @@ fn as_job(
         if spec.is_audited {
             access::audit(spec, args, name, call.host);
         }
-        own.push(None);
     }
     if builder.bytes() > limits.job_bytes {
         return Err(Refused::job_too_large("transaction", limits));
     }
     let reply_bytes_min = (builder.commands() * REPLY_BYTES_EXPECTED).next_power_of_two();
-    let purpose = if own.iter().any(Option::is_some) {
-        JobPurpose::Mixed(own)
-    } else {
+    let purpose = if own.is_empty() {
         JobPurpose::Pipeline(1)
+    } else {
+        own.resize_with(count, || None);
+        JobPurpose::Mixed(own)
     };
     Ok(CommandPlan::Job(JobRun {
         reply_bytes_min,

@@ -73,6 +73,7 @@ impl Connection {
                 return self.refuse_before_start(&refused);
             }
         };
+        self.session.last_command = spec.name;
         if self.session.shared.redirects.is_on()
             && !self.backlog.is_in_transaction()
             && let Some(moved) = redirects::redirection(spec, args, &mut self.session)

@@ -106,6 +106,7 @@ impl Connection {
     }
 
     fn run_memcached(&mut self, line: &Bytes, mut data: Bytes, host: &mut dyn Host) {
+        self.session.commands += 1;
         let is_unauthenticated = host.identity().rights == Rights::Unauthenticated;
         let mut words = words_of(line);
         let is_binary = self.responder().is_some();

@@ -186,6 +186,12 @@ impl Connection {
         self.has_job_to_start() || self.has_refusals_to_write() || (!self.backlog.is_empty() && self.wants_input())
     }
 
+    /// How many commands the client has sent, and the name of the last.
+    #[must_use]
+    pub fn commands(&self) -> (u64, &'static str) {
+        (self.session.commands, self.session.last_command)
+    }
+
     /// Commands whose reply is not written yet.
     #[must_use]
     pub fn in_flight(&self) -> usize {

@@ -102,6 +102,7 @@ impl Connection {
                 *used += arguments;
                 Some((args, bytes))
             });
+        self.session.commands += parsed.len() as u64;
         if parsed.len() >= LOOK_AHEAD_COMMANDS_MIN {
             self.look_ahead(commands.clone().map(|(args, _)| args), host);
         }
@@ -129,6 +130,7 @@ impl Connection {
             }
             Some(Parsed::Inline { bytes, arguments }) => {
                 drop(input.split_to(bytes));
+                self.session.commands += 1;
                 let owned = OwnedArgs::of_words(&arguments);
                 self.dispatch(owned.args(), bytes, host);
                 self.run_backlog(host);

@@ -122,6 +122,10 @@ pub trait Host {
     fn user_of(&self, _client: u64) -> Option<Arc<str>> {
         None
     }
+    /// What `CLIENT LIST` says of a client of this node.
+    fn activity_of(&self, _client: u64) -> Option<Activity> {
+        None
+    }
     /// True if all keys of this user are known to be 64 hex digits, as those are that Torc draws.
     fn has_only_drawn_keys(&self, _user: &str) -> bool {
         false
@@ -186,4 +190,13 @@ pub struct ServerFacts {
     pub blocked_clients: u64,
     /// Bytes on disk.
     pub disk_bytes: u64,
+}
+
+/// How long a client has been there, and what it has sent.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct Activity {
+    pub age_seconds: u64,
+    pub idle_seconds: u64,
+    pub commands: u64,
+    pub last_command: &'static str,
 }

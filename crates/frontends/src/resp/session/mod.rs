@@ -39,6 +39,9 @@ pub(crate) struct Session {
     pub address: String,
     /// CLIENT SETNAME.
     pub name: String,
+    /// How many commands the client has sent, and the name of the last.
+    pub commands: u64,
+    pub last_command: &'static str,
     /// CLIENT SETINFO lib-name.
     pub library: String,
     /// CLIENT SETINFO lib-ver.
@@ -119,6 +122,8 @@ impl Session {
             tracking: None,
             subscriber: None,
             steps: 0,
+            commands: 0,
+            last_command: "NULL",
             lead_bytes: 0,
             unauthenticated_bytes: 0,
             wrong_keys: 0,

@@ -4,6 +4,8 @@
 use std::borrow::Cow;
 
 use torc_core::model::outcome::{Cause, Certainty, Failure};
+
+use crate::quotas::{full, too_many_requests};
 use torc_redis::JobLimits;
 
 use crate::errors::NO_MEMORY;
@@ -68,7 +70,8 @@ pub(crate) fn of_failure(failure: &Failure) -> Cow<'static, str> {
         Cause::WrongMode(_) => "WRONGMODE",
         Cause::TooManySiblings { .. } => "TOOMANYSIBLINGS",
         Cause::ValueTooLarge { .. } | Cause::KeyTooLarge { .. } | Cause::ResultTooLarge { .. } => "TOOLARGE",
-        Cause::Busy { .. } | Cause::NoMemory => "BUSY",
+        Cause::Busy { .. } | Cause::NoMemory | Cause::TooManyRequests { .. } => "BUSY",
+        Cause::Full { .. } => "OOM command not allowed when used memory > 'maxmemory':",
         // `Unavailable` is transient, like a lack of replicas, and clients that retry recognise that by the prefix.
         Cause::NotEnoughReplicas { .. } | Cause::Deadline { .. } | Cause::Unavailable(_) => "NOREPLICAS",
         Cause::DiskFull => "DISKFULL",
@@ -115,6 +118,8 @@ fn words(cause: &Cause) -> Cow<'static, str> {
         Cause::DiskFull => {
             "the disks of all replicas of the key are full, or their memory buckets, or they lack files".into()
         }
+        Cause::Full { limit } => full(*limit).into(),
+        Cause::TooManyRequests { limit, retry_after_ms } => too_many_requests(*limit, *retry_after_ms).into(),
         Cause::RequestIdReused => "the request id was used for another request".into(),
         Cause::WrongType => "Operation against a key holding the wrong kind of value".into(),
         Cause::Siblings => "the key has several values".into(),

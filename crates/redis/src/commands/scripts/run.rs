@@ -5,6 +5,7 @@ use bytes::Bytes;
 use crate::commands::scripts::node_commands;
 use crate::dispatch;
 use crate::execution::flags::NO_SCRIPT;
+use crate::execution::spec::Spec;
 use crate::execution::tx::Tx;
 use crate::interpreter::{End, Flags, Function, Goal, Slice, Stop, Task};
 use crate::limits::REGISTER_WORK_MAX;
@@ -83,7 +84,10 @@ impl<'a> Invocation<'a> {
             seed: tx.random(),
             caller: tx.caller(),
         };
-        Ok(drive(tx, task, is_read_only).await?.reply)
+        tx.may_exceed_size.set(flags.is_some_and(Flags::allows_oom));
+        let finished = drive(tx, task, is_read_only).await;
+        tx.may_exceed_size.set(false);
+        Ok(finished?.reply)
     }
 }
 
@@ -138,7 +142,14 @@ async fn drive(tx: &Tx, task: Task, is_read_only: bool) -> Result<Finished> {
                 reply = Some(node_commands::call(tx, &words).await.unwrap_or_else(Reply::from));
             }
             Stop::Command(words) => match admit(tx, &words, is_read_only) {
-                Ok(()) => reply = Some(dispatch::call(tx, &words).await),
+                Ok(spec) => {
+                    let answer = dispatch::call(tx, &words).await;
+                    // As in Redis, a full bucket stops no script halfway.
+                    if spec.may_write() && !matches!(answer, Reply::Error(_)) {
+                        tx.may_exceed_size.set(true);
+                    }
+                    reply = Some(answer);
+                }
                 Err(error) => reply = Some(error.into()),
             },
             Stop::End(End::Returned(reply)) => {
@@ -162,7 +173,7 @@ async fn drive(tx: &Tx, task: Task, is_read_only: bool) -> Result<Finished> {
     )))
 }
 
-fn admit(tx: &Tx, words: &[Bytes], is_read_only: bool) -> Result<()> {
+fn admit(tx: &Tx, words: &[Bytes], is_read_only: bool) -> Result<&'static Spec> {
     const NOT_ALLOWED: Error = Error::fixed("ERR This Redis command is not allowed from script");
     Err(match tx.commands.find(&words[0]) {
         None if NOT_OF_BUCKETS.iter().any(|name| words[0].is(name)) => NOT_ALLOWED,
@@ -174,6 +185,6 @@ fn admit(tx: &Tx, words: &[Bytes], is_read_only: bool) -> Result<()> {
         Some(spec) if is_read_only && spec.may_write() => {
             Error::fixed("ERR Write commands are not allowed from read-only scripts.")
         }
-        Some(_) => return Ok(()),
+        Some(spec) => return Ok(spec),
     })
 }

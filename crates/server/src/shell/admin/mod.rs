@@ -1,6 +1,7 @@
 //! Cluster administration: operators' requests to change members, buckets and users, and the planner, which decides
 //! where partitions move. All changes go through the cluster group, the Raft group that holds the cluster's state.
 
+mod accounts;
 pub mod decisions;
 mod listed_buckets;
 mod orders;
@@ -23,6 +24,7 @@ use planner::drive_planner;
 /// a bucket of the given name is created.
 pub fn start(shell: &Rc<Shell>, synchronize_clock: impl AsyncFn(&Shell, &str) + 'static) {
     tokio::task::spawn_local(usage::measure(Rc::clone(shell)));
+    accounts::start(shell);
     tokio::task::spawn_local(listed_buckets::keep(Rc::clone(shell), synchronize_clock));
     tokio::task::spawn_local(securing::secure_alone(Rc::clone(shell)));
     tokio::task::spawn_local(drive_planner(Rc::clone(shell)));

@@ -8,6 +8,7 @@ use tokio::sync::Semaphore;
 use torc_core::cluster::{Answer, ChangeRequest, Cluster, Command, LivenessView, Refusal};
 use torc_core::model::bucket::{Bucket, TABLES_BUCKET_ID};
 use torc_core::orders::{ChangeOrder, DoubtWait};
+use torc_frontends::http::api::BucketMode;
 use torc_frontends::http::{BucketChange, BucketView, Code, HttpReply, Order, PlanView, Problem};
 
 use crate::shell::admin::decisions::{DECISION_TIME_MAX, drive, drive_change, undecided};
@@ -145,6 +146,18 @@ async fn put_bucket(shell: &Shell, bucket: Box<BucketChange>) -> Result<HttpRepl
     };
     let (answer, ()) = change(shell, make).await?;
     let ring = shell.shared.ring();
+    if let Some(tables_bucket) = ring
+        .catalog()
+        .tables_bucket()
+        .filter(|it| name.starts_with(&*it.name) && name != *it.name)
+    {
+        return Ok(HttpReply::document(&BucketView::of_table(
+            name,
+            BucketMode::Table,
+            tables_bucket,
+            &ring,
+        )));
+    }
     let bucket = ring.catalog().named(&name);
     let bucket = bucket.ok_or_else(|| undecided("it was decided, but this node does not have the bucket now"))?;
     let mut reply = HttpReply::document(&BucketView::of(bucket, &ring));

@@ -140,6 +140,7 @@ impl Security {
             Rights::Anonymous => None,
             Rights::Granted(_) => Some(who.user.clone()),
         };
+        client.requests.set_user(user.clone());
         let is_lacking = user.is_none() || is_exposed(client);
         let kind = Kind {
             user,

@@ -16,11 +16,13 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use torc_core::access::{Identity, Rights};
+use torc_core::base::time::Time;
 use torc_core::model::keyspace::KeyView;
 use torc_core::model::outcome::Outcome;
 use torc_frontends::resp::Ticket;
 
 use crate::shell::clients::Clients;
+use crate::shell::clients::activity::Requests;
 use crate::shell::clients::authentication::Caller;
 use crate::shell::clients::memory_budget::{MemoryShare, OWN_BYTES};
 
@@ -72,6 +74,7 @@ pub enum Ending {
 #[derive(Debug)]
 pub struct Client {
     pub caller: Caller,
+    pub requests: Arc<Requests>,
     /// The connection is to be closed at once, whatever is under way.
     is_cut: Cell<bool>,
     address: SocketAddr,
@@ -99,8 +102,9 @@ pub struct Client {
 }
 
 impl Client {
-    pub fn new(clients: Arc<Clients>, address: SocketAddr) -> Self {
+    pub fn new(clients: Arc<Clients>, address: SocketAddr, now: Time) -> Self {
         Self {
+            requests: Arc::new(Requests::new(now)),
             caller: Caller::new(Identity::keyless(Rights::Open)),
             is_cut: Cell::new(false),
             address,
@@ -356,7 +360,7 @@ mod tests {
     }
 
     fn connected(clients: &Arc<Clients>) -> Client {
-        Client::new(Arc::clone(clients), ([127, 0, 0, 1], 1).into())
+        Client::new(Arc::clone(clients), ([127, 0, 0, 1], 1).into(), Time(0))
     }
 
     fn clients() -> Arc<Clients> {

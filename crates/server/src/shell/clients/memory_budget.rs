@@ -1,6 +1,7 @@
 //! The clients' memory budget: bounds the unanswered requests and unread replies of all connections together. Each
 //! connection has a small allowance of its own, so a small command never waits for a large one. Anything beyond that
-//! comes from the shared budget.
+//! comes from the shared budget. Connections that hold little may overdraw it somewhat, so those that hold the most are
+//! refused first.
 
 use std::cell::Cell;
 use std::sync::Arc;
@@ -13,6 +14,9 @@ use crate::shell::clients::Clients;
 pub const OWN_BYTES: usize = 16 << 10;
 /// The budget is taken in steps, so a busy connection seldom touches what all threads share.
 const STEP_BYTES: usize = 64 << 10;
+/// A connection that holds no more than this may overdraw the budget, by one part in so many for all together.
+const LIGHT_BYTES_MAX: usize = 256 << 10;
+const OVERDRAFT_PARTS: usize = 8;
 /// Buffers grow by doubling and requests are copied out of them, so each byte held costs about this many.
 const MEMORY_PER_BYTE: usize = 2;
 
@@ -142,7 +146,11 @@ impl MemoryShare {
     pub fn may_hold(&self) -> usize {
         let budget = &self.clients.memory_budget;
         let of_others = budget.taken().saturating_sub(self.taken.get());
-        OWN_BYTES + budget.max().saturating_sub(of_others).max(self.granted.get())
+        let max = budget.max();
+        let if_light = (max + max / OVERDRAFT_PARTS)
+            .saturating_sub(of_others)
+            .min(LIGHT_BYTES_MAX);
+        OWN_BYTES + max.saturating_sub(of_others).max(if_light).max(self.granted.get())
     }
 
     /// Sets how many bytes the connection holds in all.
@@ -263,8 +271,11 @@ mod tests {
         assert!(!clients.memory_budget.is_short());
         greedy.holds(4 * MIB + OWN_BYTES);
         assert!(clients.memory_budget.is_short());
-        assert_eq!(other.may_hold(), OWN_BYTES);
-        drop(greedy);
+        assert_eq!(other.may_hold(), LIGHT_BYTES_MAX + OWN_BYTES);
+        let light = [(); 2].map(|()| MemoryShare::new(Arc::clone(&clients)));
+        light.iter().for_each(|share| share.holds(LIGHT_BYTES_MAX + OWN_BYTES));
+        assert_eq!(other.may_hold(), OWN_BYTES, "the overdraft is used up");
+        drop((greedy, light));
         assert_eq!(other.may_hold(), 4 * MIB + OWN_BYTES);
     }
 }

@@ -1,6 +1,7 @@
 //! Client connections of all protocols: the connection limit, their assignment to shards (the threads that serve them),
 //! the client list, their memory budget and their timeouts. Nothing else bounds any of these.
 
+mod activity;
 pub mod authentication;
 mod client;
 mod memory_budget;
@@ -15,9 +16,11 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use torc_core::base::id::NodeId;
-use torc_frontends::resp::{Channels, Shared};
+use torc_core::base::time::Time;
+use torc_frontends::resp::{Activity, Channels, Shared};
 use torc_host::config::LimitsConfig;
 
+use crate::shell::measures::recent::Recent;
 pub use client::{Client, Ending, State, read_bytes};
 pub use memory_budget::{MEMORY_RETRIES_MAX, MEMORY_RETRY_AFTER, MemoryBudget, MemoryShare, OWN_BYTES, Unverified};
 pub use open_files::{connections_max, raise_files_limit};
@@ -61,9 +64,14 @@ pub struct Clients {
     open: Box<[AtomicUsize]>,
     /// Redis clients by client id.
     redis: Mutex<BTreeMap<u64, RedisClient>>,
+    /// The requests of each user and client.
+    callers: Mutex<Callers>,
     /// The users of the Redis clients that have authenticated, by client id.
     users: Mutex<BTreeMap<u64, Arc<str>>>,
 }
+
+/// Requests by user, if a key was shown, and by the client's host and name.
+type Callers = Recent<(Option<Arc<str>>, String), 1>;
 
 /// A Redis client's entry in the client list.
 #[derive(Debug)]
@@ -72,6 +80,7 @@ struct RedisClient {
     address: String,
     /// The name that the client has given itself; empty if it has none.
     name: String,
+    requests: Arc<activity::Requests>,
 }
 
 /// An admitted connection. Dropping this frees its slot.
@@ -115,6 +124,7 @@ impl Clients {
             timed_out: Default::default(),
             open: (0..shards).map(|_| AtomicUsize::new(0)).collect(),
             redis: Mutex::default(),
+            callers: Mutex::default(),
             users: Mutex::default(),
         }
     }
@@ -178,9 +188,38 @@ impl Clients {
     }
 
     /// Keeps a Redis client in the list, under this name.
-    pub fn add_redis(&self, id: u64, address: String, name: String) {
+    pub fn add_redis(&self, id: u64, client: &Client, name: String) {
+        let address = client.address().to_string();
+        let requests = Arc::clone(&client.requests);
         self.channels.roster.record_client(id, &address, &name);
-        self.names().insert(id, RedisClient { address, name });
+        self.names().insert(
+            id,
+            RedisClient {
+                address,
+                name,
+                requests,
+            },
+        );
+    }
+
+    pub fn activity_of(&self, id: u64, now: Time) -> Option<Activity> {
+        Some(self.names().get(&id)?.requests.activity(now))
+    }
+
+    /// Adds a connection's new requests to those of its user and its client.
+    pub fn count_requests(&self, id: u64, client: &Client, now: Time) {
+        let Some((requests, user)) = client.requests.take_new() else {
+            return;
+        };
+        let mut name = client.address().ip().to_canonical().to_string();
+        if let Some(redis) = self.names().get(&id).filter(|redis| !redis.name.is_empty()) {
+            name = format!("{name} {:.100}", redis.name);
+        }
+        self.callers().add((user, name), [requests], now);
+    }
+
+    pub fn callers(&self) -> std::sync::MutexGuard<'_, Callers> {
+        self.callers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The Redis clients: number, address and name.

@@ -6,6 +6,7 @@
 //! is the cluster's current state: members, buckets, and which nodes hold each partition.
 
 pub mod bursts;
+mod charges;
 pub mod completions;
 mod decisions;
 pub mod notices;
@@ -41,11 +42,13 @@ use torc_store::Store;
 use crate::shell::budget::Budget;
 use crate::shell::clients::{MemoryShare, OWN_BYTES};
 use crate::shell::links::{Links, Postponed, Resumed, waiting_for, without_answer};
+use crate::shell::measures::accounts::Accounts;
 use crate::shell::measures::hot_keys::HotKeys;
 use crate::shell::measures::requests::RequestMeasures;
 use crate::shell::shared::SharedState;
 use crate::shell::system::clock::Clock;
 use bursts::{Burst, TURN_INPUTS_MAX};
+use charges::Charge;
 use decisions::Decisions;
 use pubsub::DeliveryQueue;
 use subscriptions::RemoteClients;
@@ -65,6 +68,9 @@ pub struct Engine {
     pub measures: RequestMeasures,
     /// The keys that clients of this node ask for most.
     pub hot_keys: HotKeys,
+    pub accounts: Accounts,
+    /// The keys that sampled jobs use most, in the groups that this node leads.
+    pub sampled_keys: HotKeys,
     /// Proposals that requests wait for, made to the cluster group: the Raft group that decides on the ring.
     pub decisions: Decisions,
     /// Messages for this node's subscribers.
@@ -100,6 +106,7 @@ impl Engine {
         let budget = Budget::of(&shared.config);
         node.set_backlog_bytes_max(budget.backlog());
         node.set_hint_limits(budget.hints());
+        node.count_all_buckets();
         links.share(budget.peer_queues());
         shared.clients.channels.limit_unread(budget.unread_messages());
         shared.clients.channels.roster.limit(budget.subscription_registry());
@@ -110,6 +117,8 @@ impl Engine {
             links,
             measures: RequestMeasures::default(),
             hot_keys: HotKeys::default(),
+            accounts: Accounts::default(),
+            sampled_keys: HotKeys::default(),
             decisions: Decisions::default(),
             pubsub: Rc::new(DeliveryQueue::new(Arc::clone(&shared.clients))),
             remote_clients: RemoteClients::default(),
@@ -181,6 +190,7 @@ impl Engine {
         let outcome = self.node.answer_now(self.now, command, &mut self.store)?;
         record_keys(command, &mut self.hot_keys, self.now.time);
         self.measures.answered(Operation::of(command), &outcome, 0);
+        self.accounts.of_bucket(command.bucket()?).requests += 1;
         Some(outcome)
     }
 
@@ -198,6 +208,7 @@ impl Engine {
         };
         self.hot_keys.record(bucket, key, self.now.time);
         self.measures.shown(value.is_some());
+        self.accounts.of_bucket(bucket).requests += 1;
         show(value);
         true
     }
@@ -220,12 +231,17 @@ impl Engine {
         self.request_of(command, waiter, self.now.time);
     }
 
-    fn request_of(&mut self, command: Command, waiter: Waiter, started: Time) {
+    fn request_of(&mut self, mut command: Command, waiter: Waiter, started: Time) {
         let operation = Operation::of(&command);
+        let subject = Subject::of(&command);
+        let mut charge = Charge::default();
         if waiter.is_for_client() {
             record_keys(&command, &mut self.hot_keys, self.now.time);
+            charge = Charge::begin(&command, &subject, &mut self.accounts);
+        } else if let Command::Call(call) = &mut command {
+            // No quota may stop the node's own readers, such as that of a watch.
+            call.job = call.job.clone().counting(0);
         }
-        let subject = Subject::of(&command);
         let may_block = may_block(&command);
         if may_block {
             waiter.blocks_as(self.waiters.next_number());
@@ -240,6 +256,7 @@ impl Engine {
             started,
             may_block,
             subject,
+            charge,
         });
         let id = RequestId(u64::from(id));
         let request = Request { id, command };
@@ -369,6 +386,11 @@ impl Engine {
         self.node.set_usage(usage);
     }
 
+    /// Gives the core a table's size, for its quota.
+    pub fn set_table_bytes(&mut self, table: &str, bytes: u64) {
+        self.node.set_table_bytes(table, bytes);
+    }
+
     /// Changes the pace of background work, on an operator's order.
     pub fn control(&mut self, work: Work, change: PaceChange) {
         self.step(Input::Control { work, change });
@@ -429,6 +451,9 @@ impl Engine {
         }
         self.store.write_out();
         self.links.write_out();
+        for (bucket, key) in self.node.take_sampled_keys() {
+            self.sampled_keys.record(bucket, &key, self.now.time);
+        }
         self.shared.set_peers_wall_at_start(self.node.peers_wall_at_start());
         self.due = self.node.next_deadline().max(self.now.time);
         self.due
@@ -553,6 +578,8 @@ impl Engine {
             return;
         };
         let took_us = self.now.time.0.saturating_sub(waiting.started.0);
+        let own_us = if waiting.may_block { 0 } else { took_us };
+        (waiting.charge).end(&waiting.subject, &outcome, own_us, &mut self.accounts);
         if waiting.may_block {
             self.shared
                 .clients

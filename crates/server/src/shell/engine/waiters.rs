@@ -15,6 +15,7 @@ use torc_frontends::resp::Ticket;
 use torc_txn::Job;
 
 use crate::shell::clients::Client;
+use crate::shell::engine::charges::Charge;
 use crate::shell::engine::returns::Returns;
 
 /// Where an outcome goes.
@@ -84,6 +85,7 @@ pub struct Waiting {
     pub may_block: bool,
     /// What the log says of the request if it is slow.
     pub subject: Subject,
+    pub charge: Charge,
 }
 
 /// What a request is about; for several commands at once, the first.

@@ -162,7 +162,7 @@ impl Bucket {
 fn error_of(Failure { cause, certainty }: Failure, may_write: bool) -> Error {
     match cause {
         _ if may_write && certainty == Certainty::Unknown => Error::TIMED_OUT,
-        Cause::Busy { .. } | Cause::NoMemory => Error::TOO_MANY_REQUESTS,
+        Cause::Busy { .. } | Cause::NoMemory | Cause::TooManyRequests { .. } => Error::TOO_MANY_REQUESTS,
         Cause::DiskFull => Error::NO_SPACE,
         Cause::NoSuchBucket => REPLACED,
         Cause::Unavailable(why) => Error::new(Code::Unavailable, why),

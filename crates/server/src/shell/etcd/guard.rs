@@ -42,6 +42,7 @@ pub fn greet(connection: &Connection) {
 
 impl Guard {
     pub fn new(connection: &Rc<Connection>, method: Method, headers: &HeaderMap) -> Self {
+        connection.client.requests.add_one();
         Self {
             connection: Rc::clone(connection),
             method,

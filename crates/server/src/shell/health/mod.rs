@@ -17,6 +17,7 @@ mod full_disk;
 pub mod losses;
 pub mod next_start;
 mod publishing;
+mod quotas;
 pub mod readiness;
 pub mod restarts;
 mod settings;
@@ -82,6 +83,7 @@ pub fn report(shell: &Shell, rights: &Rights) -> Report {
     backups::check(shell, &mut report);
     buckets::check(shell, &mut report);
     data_centres::check(shell, &mut report);
+    quotas::check(shell, &mut report);
     check_ports(shell, &mut report);
     check_security(shell, &mut report);
     report.extend(shell.health.borrow().counters.findings(now(shell).time));

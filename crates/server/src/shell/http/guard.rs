@@ -80,6 +80,7 @@ pub fn check(shared: &SharedState, client: &Client, head: &Parts, target: &str) 
     }
     if admitted != Admitted::Probe && !is_public {
         security.record_served(client, &who);
+        client.requests.add_one();
     }
     Ok(Passed {
         who,

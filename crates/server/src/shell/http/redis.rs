@@ -24,7 +24,7 @@ pub(super) async fn run(shard: &Rc<Shard>, caller: &Client, who: &Identity, mut 
     let clients = &shard.shared.clients;
     let address = caller.address();
     // With a client of its own, neither the identity nor a late outcome reaches the caller's next request.
-    let client = Rc::new(Client::new(Arc::clone(clients), address));
+    let client = Rc::new(Client::new(Arc::clone(clients), address, shard.now().time));
     shard.shared.security.identify(&client, who.clone());
     let mut session = Session {
         connection: Connection::among(Arc::clone(&clients.resp), CLIENT_ID, address.to_string()),

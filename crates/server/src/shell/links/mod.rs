@@ -479,6 +479,7 @@ fn bytes_max(message: &Message, bytes: usize, queue_bytes_max: usize) -> Option<
         | Message::Pulse
         | Message::Gossip(_)
         | Message::StepAside(_)
+        | Message::Quotas(_)
         | Message::AntiEntropy(_)
         | Message::TombstoneGc(_)
         | Message::Raft(..)

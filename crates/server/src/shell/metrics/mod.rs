@@ -1,5 +1,6 @@
 //! Metrics: the content of `/metrics`, gathered at scrape time.
 
+pub mod accounts;
 mod background;
 mod backups;
 mod cluster;
@@ -26,6 +27,7 @@ pub fn text(shell: &Shell) -> String {
     let engine = shell.engine.borrow();
     requests(shell.shared.requests(), &engine.measures, &mut exposition);
     shell.shared.dynamodb.expose(engine.now().time, &mut exposition);
+    accounts::expose(&engine, &mut exposition);
     shell.shared.etcd.expose(&mut exposition);
     coordination::coordination(engine.node(), &mut exposition);
     background::background(engine.node(), engine.now().time, &mut exposition);

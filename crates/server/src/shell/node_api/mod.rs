@@ -5,6 +5,7 @@ mod faults;
 pub mod relay;
 pub mod revision_clocks;
 mod status;
+mod top;
 
 use std::time::Duration;
 
@@ -69,6 +70,8 @@ pub async fn answer(shell: &Shell, request: NodeRequest, method: &Method, rights
         NodeRequest::Partitions(bucket) => HttpReply::document(&PartitionsView::of(&bucket, &shell.shared.ring())),
         NodeRequest::Stats(samples) => HttpReply::document(&metrics::stats::view(shell, samples)),
         NodeRequest::Slow => HttpReply::document(&metrics::slow::view(&shell.shared, rights)),
+        NodeRequest::Accounts => HttpReply::document(&metrics::accounts::view(shell, rights)),
+        NodeRequest::Top => HttpReply::document(&Box::pin(top::view(shell, rights)).await),
         NodeRequest::Checkup => HttpReply::document(&Box::pin(health::checkup::answer(shell)).await),
         NodeRequest::Healthz => HttpReply::healthy(),
         NodeRequest::Readyz => {

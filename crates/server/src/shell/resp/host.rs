@@ -15,7 +15,7 @@ use torc_core::model::command::{Command, Options};
 use torc_core::model::outcome::Outcome;
 use torc_core::model::seal::Seals;
 use torc_frontends::resp::{
-    Discovery, HashCursors, Host, HostRequest, KeyCounts, Scope, ServerFacts, Ticket, UserFacts,
+    Activity, Discovery, HashCursors, Host, HostRequest, KeyCounts, Scope, ServerFacts, Ticket, UserFacts,
 };
 use torc_host::config::FlushScope;
 use torc_redis::JobLimits;
@@ -165,8 +165,7 @@ impl Host for RespHost<'_> {
     }
 
     fn on_name(&mut self, id: u64, name: &str) {
-        let address = self.client.address().to_string();
-        self.shard.shared.clients.add_redis(id, address, name.to_owned());
+        self.shard.shared.clients.add_redis(id, self.client, name.to_owned());
     }
 
     fn identity(&self) -> &Identity {
@@ -216,6 +215,10 @@ impl Host for RespHost<'_> {
 
     fn user_of(&self, client: u64) -> Option<Arc<str>> {
         self.shard.shared.clients.users().get(&client).cloned()
+    }
+
+    fn activity_of(&self, client: u64) -> Option<Activity> {
+        self.shard.shared.clients.activity_of(client, self.shard.now().time)
     }
 
     fn users(&self) -> Vec<UserFacts> {

@@ -66,7 +66,7 @@ pub async fn serve(shard: &Rc<Shard>, mut stream: Stream, id: u64, client: &Rc<C
         return Box::pin(refuse(stream, format!("-ERR {why}\r\n"))).await;
     }
     client.is_of_redis.set(true);
-    clients.add_redis(id, address.to_string(), String::new());
+    clients.add_redis(id, client, String::new());
     stream.keep_alive(KEEPALIVE_TIME);
     let mut connection = Connection::among(Arc::clone(&clients.resp), id, address.to_string());
     if protocol == Protocol::Memcached {
@@ -502,6 +502,9 @@ impl RespSession {
         self.connection.receive(&mut self.input, &mut host);
         if self.input.len() < before {
             host.record_served();
+            self.client
+                .requests
+                .set(self.connection.commands(), self.shard.now().time);
         }
         self.is_stalled = !self.connection.wants_input();
         // A long transaction counts as one command: its timeout does not restart with each queued part.

@@ -28,7 +28,7 @@ async fn follow(shard: Rc<Shard>, source: TrackedGroup) {
     let clients = &shard.shared.clients;
     let address = SocketAddr::new(Ipv4Addr::UNSPECIFIED.into(), 0);
     let tracker = &clients.resp.tracker;
-    let client = Rc::new(Client::new(Arc::clone(clients), address));
+    let client = Rc::new(Client::new(Arc::clone(clients), address, shard.now().time));
     while let Some(call) = tracker.next_call(source) {
         shard.begin_turn();
         shard.request(call, Waiter::Client(Rc::clone(&client), Ticket(0)));

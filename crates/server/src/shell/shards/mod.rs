@@ -208,7 +208,11 @@ impl Shard {
 
     /// Registers a new connection. If the node has ceased to serve, the connection is told to end at once.
     pub fn add(&self, id: u64, address: SocketAddr) -> Rc<Client> {
-        let client = Rc::new(Client::new(Arc::clone(&self.shared.clients), address));
+        let client = Rc::new(Client::new(
+            Arc::clone(&self.shared.clients),
+            address,
+            self.shared.clock.now().time,
+        ));
         if !self.shared.is_serving() {
             client.end();
         }
@@ -217,16 +221,22 @@ impl Shard {
     }
 
     pub fn remove(&self, id: u64) {
-        self.clients.borrow_mut().remove(&id);
+        if let Some(client) = self.clients.borrow_mut().remove(&id) {
+            self.shared
+                .clients
+                .count_requests(id, &client, self.shared.clock.now().time);
+        }
     }
 
-    /// Ends connections that take too long, for ever.
+    /// Counts the requests of connections, and ends those that take too long, for ever.
     pub async fn watch(self: Rc<Self>) {
         loop {
             tokio::time::sleep(ROUND).await;
             let clients = &self.shared.clients;
             let is_short = clients.memory_budget.is_short();
+            let now = self.shared.clock.now().time;
             for (&id, client) in &*self.clients.borrow() {
+                clients.count_requests(id, client, now);
                 if let Some(state) = client.pass_round(clients, is_short) {
                     tracing::debug!(client = id, state = state.name(), "a client's connection took too long");
                 }

@@ -123,7 +123,11 @@ pub fn join(calls: &Calls, member: &Rc<Member>, is_current: bool) -> bool {
         let hub = Rc::new(Hub {
             revision: member.revision.clone(),
             members: RefCell::default(),
-            client: Rc::new(Client::new(Arc::clone(&shard.shared.clients), address)),
+            client: Rc::new(Client::new(
+                Arc::clone(&shard.shared.clients),
+                address,
+                shard.now().time,
+            )),
         });
         let own_calls = Calls {
             shard: Rc::clone(shard),

@@ -91,6 +91,11 @@ impl Table {
         (0..found.len()).filter(|at| found[*at].is_none()).collect()
     }
 
+    /// Makes room in the open entry for writes that come in several parts.
+    pub fn reserve(&mut self, writes: &[Write]) {
+        self.open.reserve(writes);
+    }
+
     /// Adds the writes of a finished job to the open entry. Later jobs see them.
     pub fn write(&mut self, writes: Vec<Write>) {
         if writes.is_empty() {

@@ -379,6 +379,14 @@ fn message() -> impl Strategy<Value = Message> {
                 })
             }),
         Just(Message::Pulse),
+        any::<(u64, u64, u32)>().prop_map(|(requests, bytes, partitions)| {
+            Message::Quotas(vec![crate::protocol::quotas::QuotaReport {
+                tenant: crate::model::bucket::Tenant::of_table("Orders".into()),
+                requests,
+                bytes,
+                partitions,
+            }])
+        }),
         prop::collection::vec(op(), 0..4).prop_map(Message::WriteBatchReply),
         (any::<(u32, u64)>(), op(), epoch(), any::<bool>(), records()).prop_map(|(to, op, epoch, frees, records)| {
             let write = |(key, record)| BatchedWrite {

@@ -6,14 +6,15 @@ use std::fmt::Display;
 
 use http::header::{HeaderName, IF_MATCH, IF_NONE_MATCH};
 use serde_json::Value;
+use torc_core::access::TABLE_PREFIX;
 use torc_core::base::features;
 use torc_core::base::id::BucketId;
 use torc_core::base::limits::DATABASES_MAX;
 use torc_core::cluster::ring::Wanted;
 use torc_core::cluster::{Cluster, Command, Flaw, UPGRADE_MARKER, Upgrade};
 use torc_core::model::bucket::{
-    Api, Bucket, Conflict, Databases, Durability, Eviction, Mode, PipelineOrder, Size, StorageClass, TABLES_BUCKET,
-    TtlFor,
+    Api, Bucket, Conflict, Databases, Durability, Eviction, Mode, PipelineOrder, Quota, Size, StorageClass,
+    TABLES_BUCKET, TABLES_BUCKET_ID, TtlFor,
 };
 use torc_core::model::quorum::QuorumSize;
 
@@ -53,19 +54,23 @@ pub struct BucketChange {
 impl BucketChange {
     pub(crate) fn parse(name: &str, from: Option<u64>, request: &Request<'_>) -> Result<Self, Problem> {
         let name = String::from_utf8_lossy(&percent::decode(name).unwrap_or_default()).into_owned();
-        if is_of_table(&name) {
-            return Err(Problem::bad_request(format!(
-                "DynamoDB's CreateTable and UpdateTable create and change tables and indexes; all have the copies of \
-                 the bucket '{TABLES_BUCKET}', which `torc bucket set {TABLES_BUCKET} --n N` changes"
-            )));
-        }
         // The bucket that holds DynamoDB's tables can have its replication changed, but can't be created by this
         // request.
         let is_tables_bucket = name == TABLES_BUCKET && !request.headers.contains_key(IF_NONE_MATCH);
-        if !Bucket::is_name(&name) && !is_tables_bucket {
+        if !Bucket::is_name(&name) && !is_tables_bucket && !is_of_table(&name) {
             return Err(Problem::bad_request(Flaw::Name.to_string()));
         }
-        let settings: BucketSettings = object::read(&request.body, "the settings of a bucket")?;
+        let settings = object::read::<BucketSettings>(&request.body, "the settings of a bucket");
+        let is_quota = settings.as_ref().is_ok_and(BucketSettings::is_only_quota);
+        if is_of_table(&name) && (!is_quota || table_in(&name).is_none() || request.headers.contains_key(IF_NONE_MATCH))
+        {
+            return Err(Problem::bad_request(format!(
+                "DynamoDB's CreateTable and UpdateTable create and change tables and indexes, apart from a table's \
+                 'bytes_max' and 'requests_max'; all have the copies of the bucket '{TABLES_BUCKET}', which `torc \
+                 bucket set {TABLES_BUCKET} --n N` changes"
+            )));
+        }
+        let settings = settings?;
         if settings.name.as_ref().is_some_and(|other| *other != name) {
             return Err(Problem::bad_request(
                 "'name' differs from the path, and a bucket can't be renamed; leave it out",
@@ -95,6 +100,39 @@ impl BucketChange {
     /// # Errors
     /// What is wrong with the request. The cluster group validates the bucket itself.
     pub fn command(&self, cluster: &Cluster) -> Result<Command, Problem> {
+        let command = match table_in(&self.name) {
+            Some(table) => self.to_limit(table, cluster)?,
+            None => self.to_create_or_adjust(cluster)?,
+        };
+        // An older leader would drop the command without an answer.
+        if let Command::Create { bucket, .. } | Command::Adjust { bucket, .. } = &command
+            && bucket.has_new_quota()
+            && !cluster.has_feature(features::RELEASE_0_5)
+        {
+            return Err(Problem::bad_request(Flaw::QuotaNotUpgraded.to_string()));
+        }
+        Ok(command)
+    }
+
+    /// The command that changes a table's quota, which the tables' bucket keeps under the table's name.
+    fn to_limit(&self, table: &str, cluster: &Cluster) -> Result<Command, Problem> {
+        let found = cluster
+            .bucket_named(TABLES_BUCKET)
+            .zip(cluster.wanted_by(TABLES_BUCKET_ID));
+        let (old, wanted) = found.ok_or_else(|| Problem::no_such_bucket(&self.name))?;
+        let mut bucket = old.clone();
+        let old = bucket.table_quotas.remove(table).unwrap_or_default();
+        let quota = Quota {
+            bytes_max: self.settings.bytes_max.unwrap_or(old.bytes_max),
+            requests_max: self.settings.requests_max.unwrap_or(old.requests_max),
+        };
+        if quota != Quota::default() {
+            bucket.table_quotas.insert(table.into(), quota);
+        }
+        Ok(cluster.to_adjust(bucket, wanted.clone()))
+    }
+
+    fn to_create_or_adjust(&self, cluster: &Cluster) -> Result<Command, Problem> {
         let name = &self.name;
         let settings = &self.settings;
         // An older leader would drop the command without an answer.
@@ -164,7 +202,24 @@ impl BucketChange {
     }
 }
 
+/// The table that a bucket's name stands for; `None` for an index.
+fn table_in(name: &str) -> Option<&str> {
+    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"_-.".contains(&byte);
+    let table = name.strip_prefix(TABLE_PREFIX)?;
+    ((1..=255).contains(&table.len()) && table.bytes().all(is_plain)).then_some(table)
+}
+
 impl BucketSettings {
+    fn is_only_quota(&self) -> bool {
+        let quota = Self {
+            name: self.name.clone(),
+            bytes_max: self.bytes_max,
+            requests_max: self.requests_max,
+            ..Self::default()
+        };
+        *self == quota && (self.bytes_max.is_some() || self.requests_max.is_some())
+    }
+
     /// The bucket `old` with these settings applied.
     fn over(&self, old: &Bucket) -> Result<Bucket, Problem> {
         let modes = [
@@ -217,6 +272,7 @@ impl BucketSettings {
                 bytes_max: self.bytes_max.unwrap_or(old.size.bytes_max),
                 eviction,
             },
+            requests_max: self.requests_max.unwrap_or(old.requests_max),
             groups: self.groups.unwrap_or(old.groups),
             pipeline_order: choice("pipeline_order", &self.pipeline_order, orders, old.pipeline_order)?,
             ..old.clone()

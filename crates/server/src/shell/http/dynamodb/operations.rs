@@ -77,6 +77,7 @@ pub async fn of_route(
 pub(super) async fn run(shard: &Shard, client: &Rc<Client>, request: &Request<'_>, body: Bytes) -> Response {
     let measures = &shard.shared.dynamodb;
     let began = shard.begin_turn().time;
+    client.requests.add_one();
     let operation = match Operation::of_target(request.target) {
         Ok(operation) => operation,
         Err(error) => {

@@ -74,6 +74,7 @@ impl Api {
             "/v1/buckets" => self.buckets.clone(),
             "/v1/partitions" => self.partitions.clone(),
             "/v1/status" => self.status.to_string(),
+            "/v1/top" => json!({ "buckets": [], "clients": [] }).to_string(),
             "/v1/slow" => json!({ "slow_ms": 1_000, "requests": [] }).to_string(),
             "/v1/stats" => {
                 let now = SystemTime::UNIX_EPOCH.elapsed().expect("after 1970").as_secs();

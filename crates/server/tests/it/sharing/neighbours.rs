@@ -1,0 +1,194 @@
+//! Measures what each kind of heavy neighbour does to a light client of every protocol, on three nodes:
+//! `cargo test --release -p torc --test it -- --ignored --nocapture heavy_neighbours`.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use serde_json::{Value, json};
+
+use super::{create_table, run};
+use crate::dynamodb::{call, of_item};
+use crate::etcd::{self, ETCD, Gateway, all_at, putting};
+use crate::harness::{Cluster, Node, Reply, command, resident_kib};
+use crate::memcached::talk;
+
+const RUN_TIME: Duration = Duration::from_secs(8);
+const PAUSE: Duration = Duration::from_millis(5);
+
+/// One round of a neighbour's work. Its second argument is the number of its connection.
+type Round = fn(&Node, usize);
+
+/// Each neighbour, with its number of connections.
+const NEIGHBOURS: [(&str, usize, Round); 7] = [
+    ("none", 0, |_, _| {}),
+    ("pipelines of `SET`, available", 8, |node, _| {
+        pipeline(node, "heavy", "", 2_000, 100)
+    }),
+    ("pipelines of `SET`, consistent", 8, |node, _| {
+        pipeline(node, "strict", "", 2_000, 100)
+    }),
+    ("`SET`s of 500 KB", 8, |node, _| {
+        pipeline(node, "heavy", "", 10, 500_000)
+    }),
+    ("`MULTI` of 300,000 `SET`s", 1, |node, _| {
+        pipeline(node, "strict", "MULTI", 300_000, 50)
+    }),
+    ("`Scan` in 16 segments", 16, scan),
+    ("20 etcd watchers that don't read", 1, stall_watchers),
+];
+
+fn pipeline(node: &Node, bucket: &str, first: &str, count: usize, value_bytes: usize) {
+    let mut client = node.resp();
+    client.call(&format!("TORC.USE {bucket}"));
+    if !first.is_empty() {
+        client.call(first);
+    }
+    let value = vec![b'x'; value_bytes];
+    for keys in Vec::from_iter(0..count).chunks(2_000) {
+        let sets = Vec::from_iter(
+            keys.iter()
+                .map(|key| command(&[b"SET", key.to_string().as_bytes(), &value])),
+        );
+        client.send_raw(&sets.concat()).expect("sent");
+        keys.iter().for_each(|_| drop(client.reply()));
+    }
+    if !first.is_empty() {
+        client.call("EXEC");
+    }
+}
+
+fn scan(node: &Node, segment: usize) {
+    let mut request = json!({"TableName": "Events", "TotalSegments": 16, "Segment": segment});
+    request["FilterExpression"] = "attribute_exists(flagged)".into();
+    call(node, "Scan", &request);
+}
+
+fn stall_watchers(node: &Node, _: usize) {
+    let _watchers = Vec::from_iter((0..20).map(|_| Gateway::at(node, "copy").watch(0)));
+    let mut writer = Gateway::at(node, "copy");
+    let put = putting("k", &"x".repeat(100_000));
+    (0..300).for_each(|_| drop(writer.post("kv/put", &put)));
+}
+
+/// The CPU time of a node's own thread so far, in microseconds.
+fn thread_us(node: &Node) -> u64 {
+    let text = std::fs::read_to_string(format!("/proc/{0}/task/{0}/schedstat", node.pid())).expect("the node runs");
+    text.split(' ')
+        .next()
+        .and_then(|ns| ns.parse::<u64>().ok())
+        .expect("a number")
+        / 1_000
+}
+
+fn terms(cluster: &Cluster) -> Vec<Value> {
+    cluster[0]
+        .groups()
+        .iter()
+        .map(|group| group["copy"]["term"].clone())
+        .collect()
+}
+
+/// Asks by each protocol in turn. Returns the sorted waits, in microseconds of the busiest thread, and the errors.
+fn light_client(cluster: &Cluster) -> (Vec<u64>, usize) {
+    let node = &cluster[0];
+    let mut redis = node.database(1);
+    let mut http = node.http();
+    let mut gateway = Gateway::at(node, "k8s");
+    let mut requests: [&mut dyn FnMut() -> bool; 5] = [
+        &mut || matches!(redis.call("INCR n"), Reply::Integer(_)),
+        &mut || {
+            http.send("PUT", "/v1/kv/redis/k", &[], b"v")
+                .is_ok_and(|answer| answer.status < 300)
+        },
+        &mut || talk(node, "get k|").is_ok_and(|answer| answer.ends_with("END|")),
+        &mut || call(node, "GetItem", &of_item(json!({}))).status == 200,
+        &mut || gateway.post("kv/range", &all_at(0)).0 == 200,
+    ];
+    let mut waits = Vec::new();
+    let mut errors = 0;
+    let began = Instant::now();
+    while began.elapsed() < RUN_TIME {
+        for request in &mut requests {
+            let before = Vec::from_iter(cluster.nodes.iter().map(thread_us));
+            errors += usize::from(!request());
+            waits.extend(
+                cluster
+                    .nodes
+                    .iter()
+                    .zip(before)
+                    .map(|(node, before)| thread_us(node) - before)
+                    .max(),
+            );
+        }
+        std::thread::sleep(PAUSE);
+    }
+    waits.sort_unstable();
+    (waits, errors)
+}
+
+fn prepared() -> Cluster {
+    let mut cluster = etcd::of_nodes(3);
+    cluster.make_bucket("copy", ETCD);
+    run(&cluster, "bucket create heavy --conflict lww");
+    run(&cluster, "bucket create strict --mode consistent");
+    run(&cluster, "bucket create cache --mode consistent");
+    cluster.stop_all();
+    cluster
+        .nodes
+        .iter()
+        .for_each(|node| node.set("memcached.bucket", "\"cache\""));
+    cluster.start_all();
+    ["Orders", "Events"]
+        .into_iter()
+        .for_each(|name| create_table(&cluster[0], name));
+    for ids in Vec::from_iter(0..50_000).chunks(100) {
+        let item = |id: &u32| json!({"id": {"S": id.to_string()}, "text": {"S": "x".repeat(200)}});
+        let put = |id| json!({"Put": {"TableName": "Events", "Item": item(id)}});
+        let request = json!({"TransactItems": Vec::from_iter(ids.iter().map(put))});
+        call(&cluster[0], "TransactWriteItems", &request).expect(200);
+    }
+    // The groups are founded by their first requests, and then balance their leaders.
+    NEIGHBOURS[2].2(&cluster[0], 0);
+    Gateway::at(&cluster[0], "copy").put("k", "v");
+    light_client(&cluster);
+    light_client(&cluster);
+    cluster
+}
+
+#[test]
+#[ignore = "no test: a measurement"]
+fn heavy_neighbours() {
+    let cluster = prepared();
+    println!("| neighbour | light requests | errors | p99, ms | longest, ms | elections | MiB of the largest node |");
+    println!("|---|--:|--:|--:|--:|--:|--:|");
+    for (name, connections, round) in NEIGHBOURS {
+        let before = terms(&cluster);
+        let is_over = AtomicBool::new(false);
+        let (waits, errors, kib) = std::thread::scope(|scope| {
+            let is_over = &is_over;
+            let node = &cluster[0];
+            for number in 0..connections {
+                scope.spawn(move || {
+                    while !is_over.load(Ordering::Relaxed) {
+                        round(node, number)
+                    }
+                });
+            }
+            let (waits, errors) = light_client(&cluster);
+            let kib = cluster.nodes.iter().map(|node| resident_kib(node.pid())).max();
+            is_over.store(true, Ordering::Relaxed);
+            (waits, errors, kib)
+        });
+        let elections = terms(&cluster)
+            .iter()
+            .zip(&before)
+            .filter(|(now, before)| now != before)
+            .count();
+        let [p99, longest] = [waits.len() * 99 / 100, waits.len() - 1].map(|at| waits[at] / 1_000);
+        let mib = kib.unwrap_or(0) >> 10;
+        println!(
+            "| {name} | {} | {errors} | {p99} | {longest} | {elections} | {mib} |",
+            waits.len()
+        );
+    }
+}
