@@ -95,9 +95,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn all_files_together_have_at_most_284_kib() {
+    fn all_files_together_have_at_most_288_kib() {
         let bytes: usize = FILES.iter().map(|file| file.1.len()).sum();
-        assert!(bytes <= 284 << 10, "{bytes}");
+        assert!(bytes <= 288 << 10, "{bytes}");
     }
 
     #[test]

@@ -82,6 +82,14 @@ impl<K: PartialEq, T> FairQueue<K, T> {
         self.take_first(at)
     }
 
+    /// Takes the next item of this tenant, out of turn.
+    #[inline]
+    pub(crate) fn pop_of(&mut self, tenant: &K) -> Option<T> {
+        let at = self.position_of(tenant)?;
+        self.lanes[at].served += 1;
+        self.take_first(at)
+    }
+
     /// Takes the oldest item of the longest lane.
     pub(crate) fn shed(&mut self) -> Option<T> {
         let longest = (0..self.lanes.len()).max_by_key(|at| self.lanes[*at].items.len())?;

@@ -7,6 +7,7 @@ use torc_txn::Database;
 use torc_txn::names::PLACES;
 use torc_txn::slots::{SLOTS, SlotRange};
 
+use crate::base::features;
 use crate::base::id::{BucketId, GroupId, NodeId, PartitionId, Place};
 use crate::base::time::Time;
 use crate::model::bucket::{Api, Bucket, Mode, StorageClass, Stored, TABLES_BUCKET_ID, Tenant};
@@ -171,10 +172,10 @@ impl Node {
                 .get(&bucket)
                 .map_or((0, 0), |it| (it.stored.bytes, it.partitions))
         };
-        let partitions = self.site.routing.partitions().count().into();
+        let partitions = self.site.routing.partitions().count();
         let reports = self.quotas.report(held, partitions, self.site.now.time);
         let peers: Vec<NodeId> = self.site.peers.connected().collect();
-        if !peers.is_empty() {
+        if !peers.is_empty() && self.site.has_feature(features::RELEASE_0_5) {
             self.site.send(&peers, Message::Quotas(reports));
         }
     }

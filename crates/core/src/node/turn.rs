@@ -62,21 +62,22 @@ impl Node {
         self.turn.len() == self.site.commit_writes_max && self.turn.iter().all(is_small)
     }
 
-    /// Takes the next commands to prefetch together, and deducts their records from what the burst has left.
+    /// Takes the next commands to prefetch together, and deducts their records from what the burst has left. They are
+    /// of one bucket, so that they can share a commit.
     fn take_due(&mut self, records_left: &mut usize, commands_left: usize, due: &mut Vec<WaitingCommand>) {
-        while *records_left > 0
+        let Some(first) = self.turn.pop() else { return };
+        let bucket = first.command.bucket().expect("it has a target");
+        let mut records = records_of(&first.command);
+        due.push(first);
+        while records < *records_left
             && due.len() < commands_left.min(PREFETCHED_COMMANDS)
-            && let Some(waiting) = self.turn.pop()
+            && let Some(waiting) = self.turn.pop_of(&bucket)
         {
-            let records = records_of(&waiting.command);
-            *records_left = records_left.saturating_sub(records);
-            if records > 1
-                && let Some(target) = target_of(&waiting.command)
-            {
-                self.turn.charge(&target.bucket, records as u64 - 1);
-            }
+            records += records_of(&waiting.command);
             due.push(waiting);
         }
+        self.turn.charge(&bucket, (records - due.len()) as u64);
+        *records_left = records_left.saturating_sub(records);
     }
 
     /// Begins the commands that have waited. What is too much for one burst waits for the next, which is due at once.

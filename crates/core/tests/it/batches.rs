@@ -224,6 +224,7 @@ fn writes_that_share_a_commit_keep_their_own_deadlines() {
         durability: Durability::Buffered,
         ..Bucket::available(BucketId(4), "buffered", Conflict::Lww)
     });
+    buckets.push(Bucket::available(BucketId(5), "synced", Conflict::Lww));
     let (mut cluster, node) = Cluster::with_buckets(1, 16, buckets).with_first_node();
     let set_in = |bucket, key: &str, timeout_ms| {
         let options = Options {
@@ -238,7 +239,7 @@ fn writes_that_share_a_commit_keep_their_own_deadlines() {
         (REDIS, 100),
         (REDIS, 900),
         (BucketId(4), 900),
-        (REDIS, 900),
+        (BucketId(5), 900),
     ];
     let ids = cluster.turn(
         node,

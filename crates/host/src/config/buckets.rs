@@ -193,7 +193,7 @@ fn validate_bucket(bucket: &Bucket, problems: &mut Vec<Problem>) {
         problems.push(Problem::new(
             format!("bucket {name} has `api = \"etcd\"`, and a setting that does not go with it"),
             "such a bucket is consistent, and its keys end only by a deletion or with their lease",
-            "leave out `mode`, `ttl_seconds`, `bytes_max` and `eviction`",
+            "leave out `mode`, `ttl_seconds` and `eviction`",
         ));
     }
     if (bucket.storage, bucket.durability) == (StorageClass::Memory, Durability::Synced) {
@@ -203,9 +203,9 @@ fn validate_bucket(bucket: &Bucket, problems: &mut Vec<Problem>) {
             "leave `durability` out, or write `storage = \"disk\"`",
         ));
     }
-    if bucket.mode == Mode::Available && bucket.size != Size::default() {
+    if bucket.mode == Mode::Available && bucket.size.eviction != Eviction::Never {
         problems.push(Problem::new(
-            format!("bucket {name} is available, and has `bytes_max` or `eviction`"),
+            format!("bucket {name} is available, and has `eviction`"),
             "replicas must agree on what they evict",
             "write `mode = \"consistent\"`, or use `ttl_seconds`",
         ));

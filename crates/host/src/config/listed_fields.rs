@@ -96,7 +96,7 @@ pub const LISTED_FIELDS: &[Field] = &[
         "buckets.bytes_max",
         Kind::Size(1, 1 << 60),
         "",
-        "The [size](../guide/cache.md) of a consistent bucket",
+        "The [size limit](../operations/sharing.md#quotas)",
     ),
     field(
         "buckets.eviction",

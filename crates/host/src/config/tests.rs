@@ -290,7 +290,7 @@ fn a_listed_etcd_bucket_has_only_settings_that_the_cluster_would_take() {
     for settings in [
         r#"name = "k8s", mode = "available""#,
         r#"name = "k8s", ttl_seconds = 9"#,
-        r#"name = "k8s", bytes_max = "1GiB""#,
+        r#"name = "k8s", bytes_max = "1GiB", eviction = "allkeys-lru""#,
         r#"name = "strong""#,
     ] {
         let problems = format!("{:?}", with(settings).expect_err(settings));

@@ -120,7 +120,7 @@ impl<'a> KeyChecker<'a> {
             && !matches!(added.act, Act::Import(_))
             && !addition.is_void
             && !may_be_taken(addition)
-            && !(may_be_replaced && self.key.cells[cell].additions.iter().any(is_replaced))
+            && (!may_be_replaced || !self.key.cells[cell].additions.iter().any(is_replaced))
     }
 
     fn may_show(&self, cell: usize, addition: &Addition, read: Option<&Call>) -> bool {

@@ -456,7 +456,7 @@ mod tests {
         let clients = clients();
         let share = clients.memory_budget.left();
         let stays = |held: usize, bytes: usize| {
-            let client = Client::new(Arc::clone(&clients), SocketAddr::from(([127, 0, 0, 1], 1)));
+            let client = Client::new(Arc::clone(&clients), SocketAddr::from(([127, 0, 0, 1], 1)), Time(0));
             client.holds(held);
             client.enter(State::Reading);
             (0..20).all(|_| {

@@ -67,6 +67,11 @@ impl DynamoDbMeasures {
         }
     }
 
+    /// True if a response at this node has proved that the table exists.
+    pub fn knows(&self, table: &str) -> bool {
+        self.counts().tables.contains_key(table)
+    }
+
     pub fn expose(&self, now: Time, exposition: &mut Exposition) {
         let mut counts = self.counts();
         (counts.tables).retain(|_, (_, last)| last.ms_until(now) < TABLE_IDLE_MS_MAX);

@@ -11,6 +11,7 @@ use torc_txn::limits::SAMPLED_JOBS;
 
 use crate::shell::engine::Engine;
 use crate::shell::measures::accounts::Account;
+use crate::shell::measures::dynamodb::DynamoDbMeasures;
 use crate::shell::measures::exposition::{Exposition, Labels};
 use crate::shell::state::Shell;
 
@@ -19,13 +20,16 @@ const TABLE_SIZES_MAX: usize = 1_000;
 /// The user of clients without a key, as Redis names it.
 const DEFAULT_USER: &str = "default";
 
-pub(super) fn expose(engine: &Engine, exposition: &mut Exposition) {
+pub(super) fn expose(engine: &Engine, tables: &DynamoDbMeasures, exposition: &mut Exposition) {
     let ring = engine.node().ring();
     let labels = |tenant: &Tenant| -> Option<Labels> { Some(vec![("bucket", ring.catalog().label_of(tenant)?)]) };
+    // A name that a client has made up gets no series.
+    let exists = |tenant: &Tenant| tenant.table.as_ref().is_none_or(|table| tables.knows(table));
     let accounts = Vec::from_iter(
         engine
             .accounts
             .all()
+            .filter(|(tenant, _)| exists(tenant))
             .filter_map(|(tenant, it)| Some((labels(&tenant)?, it))),
     );
     let counts = |of: fn(&Account) -> u64| Vec::from_iter(accounts.iter().map(|(labels, it)| (labels.clone(), of(it))));
@@ -51,7 +55,7 @@ pub(super) fn expose(engine: &Engine, exposition: &mut Exposition) {
         "The bytes of those that wait for their answers",
         numbers(|it| it.bytes_in_flight as f64),
     );
-    let partitions = ring.partitions().count().into();
+    let partitions = ring.partitions().count();
     let sizes = counted(engine)
         .into_iter()
         .filter_map(|(tenant, it)| Some((labels(&tenant)?, it.whole(partitions))));

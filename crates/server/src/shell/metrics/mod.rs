@@ -27,7 +27,7 @@ pub fn text(shell: &Shell) -> String {
     let engine = shell.engine.borrow();
     requests(shell.shared.requests(), &engine.measures, &mut exposition);
     shell.shared.dynamodb.expose(engine.now().time, &mut exposition);
-    accounts::expose(&engine, &mut exposition);
+    accounts::expose(&engine, &shell.shared.dynamodb, &mut exposition);
     shell.shared.etcd.expose(&mut exposition);
     coordination::coordination(engine.node(), &mut exposition);
     background::background(engine.node(), engine.now().time, &mut exposition);

@@ -37,7 +37,7 @@ pub(super) async fn view(shell: &Shell, rights: &Rights) -> AccountsView {
         all.keys.extend(own.keys);
     }
     let mut all = tidied(all);
-    let ring_partitions = shell.shared.ring().partitions().count().into();
+    let ring_partitions = shell.shared.ring().partitions().count();
     for account in &mut all.buckets {
         if let (Some(keys), Some(bytes), Some(partitions)) = (account.keys, account.bytes, account.partitions.take()) {
             let stored = Stored { keys, bytes };

@@ -121,7 +121,10 @@ fn metrics_count_operations_errors_and_the_tables_that_exist() {
     }
     assert!(!metrics.contains("Missing") && !metrics.contains("Nonsense"));
     call(node, "DeleteTable", &json!({ "TableName": "Orders" })).expect(200);
-    assert!(!node.get("/metrics").text().contains("ddb.Orders"));
+    assert!(!node.get("/metrics").text().contains(r#"_total{bucket="ddb.Orders"}"#));
+    eventually("its size is gone too", WAIT, || {
+        !node.get("/metrics").text().contains("ddb.Orders")
+    });
 }
 
 #[test]
