@@ -12,6 +12,7 @@ use torc_txn::{Language, LanguageId};
 
 use crate::dynamodb::error_name;
 use crate::http::HttpReply;
+use crate::quotas;
 
 /// The counts of one node, shared by its threads.
 #[derive(Debug, Default)]
@@ -143,6 +144,7 @@ impl Verdict {
     pub fn of_redis_error(line: &[u8]) -> Self {
         match line.split(|byte| *byte == b' ').next().unwrap_or_default() {
             b"UNKNOWN" => Self::Unknown,
+            b"BUSY" | b"OOM" if quotas::is_named_in(line) => Self::Refused,
             b"NOREPLICAS" | b"BUSY" | b"DISKFULL" | b"OOM" | b"IOERR" | b"TRYAGAIN" | b"CLUSTERDOWN" => Self::Failed,
             // A slow leader is no mistake of the client.
             _ if line.starts_with(b"ERR the command was stopped") => Self::Failed,
@@ -166,6 +168,7 @@ impl Verdict {
             ..400 => Self::Done,
             404 if !has(r#""error":"no_such_bucket""#) => Self::Done,
             429 | 500.. if has(r#""outcome":"unknown""#) => Self::Unknown,
+            429 | 507 if quotas::is_named_in(&reply.body) => Self::Refused,
             429 | 500.. => Self::Failed,
             _ => Self::Refused,
         }
@@ -176,6 +179,7 @@ impl Verdict {
             200 => Self::Done,
             500 => Self::Unknown,
             503 => Self::Failed,
+            _ if quotas::is_named_in(&response.body) => Self::Refused,
             _ if error_name(response) == Some("ThrottlingException") => Self::Failed,
             _ => Self::Refused,
         }
@@ -224,10 +228,10 @@ impl Verdict {
             | Cause::NotEnoughReplicas { .. }
             | Cause::Deadline { .. }
             | Cause::DiskFull
-            | Cause::Full { .. }
-            | Cause::TooManyRequests { .. }
             | Cause::Unavailable(_) => Self::Failed,
             Cause::BadRequest(_)
+            | Cause::Full { .. }
+            | Cause::TooManyRequests { .. }
             | Cause::BadContext(_)
             | Cause::NoSuchBucket
             | Cause::WrongMode(_)

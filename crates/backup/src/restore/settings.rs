@@ -3,6 +3,8 @@
 
 use std::sync::Arc;
 
+use torc_core::base::features;
+use torc_core::base::limits::TABLE_QUOTAS_MAX;
 use torc_core::cluster::ring::Wanted;
 use torc_core::cluster::{Cluster, Command};
 use torc_core::model::bucket::{Api, Bucket, Databases, TABLES_BUCKET, TABLES_BUCKET_ID};
@@ -96,14 +98,31 @@ fn describe(wanted: &Wanted) -> String {
     }
 }
 
+/// The tables' bucket with the groups and the quotas of a backup. It keeps its own quotas.
+fn with_saved(old: &Bucket, saved: Bucket, cluster: &Cluster) -> Bucket {
+    let mut new = old.clone();
+    new.groups = saved.groups.max(old.groups);
+    if cluster.has_feature(features::RELEASE_0_5) {
+        if old.requests_max == 0 {
+            new.requests_max = saved.requests_max;
+        }
+        let lacking = saved
+            .table_quotas
+            .into_iter()
+            .filter(|(name, _)| !old.table_quotas.contains_key(name));
+        new.table_quotas
+            .extend(lacking.take(TABLE_QUOTAS_MAX.saturating_sub(old.table_quotas.len())));
+    }
+    new
+}
+
 impl RestorePlan {
     /// The command that creates the tables' bucket, if it is unused so far. It gets the backup's settings, so that all
     /// its groups share the work of loading.
     #[must_use]
     pub fn to_create_tables_bucket(&self, cluster: &Cluster) -> Option<Command> {
         let ((saved, wanted), unused) = self.tables_bucket().zip(cluster.unused_named(TABLES_BUCKET))?;
-        let groups = saved.groups;
-        Some(cluster.to_create(Bucket { groups, ..unused }, nearest_possible(wanted, cluster)))
+        Some(cluster.to_create(with_saved(&unused, saved, cluster), nearest_possible(wanted, cluster)))
     }
 
     /// The command that gives the backup's settings to an existing tables' bucket, if they differ. It never lowers the
@@ -111,10 +130,10 @@ impl RestorePlan {
     #[must_use]
     pub fn to_adjust_tables_bucket(&self, cluster: &Cluster) -> Option<Command> {
         let ((saved, wanted), old) = self.tables_bucket().zip(cluster.bucket_named(TABLES_BUCKET))?;
-        let groups = saved.groups.max(old.groups);
+        let new = with_saved(old, saved, cluster);
         let wanted = nearest_possible(wanted, cluster);
-        let is_new = groups != old.groups || cluster.wanted_by(TABLES_BUCKET_ID) != Some(&wanted);
-        is_new.then(|| cluster.to_adjust(Bucket { groups, ..old.clone() }, wanted))
+        let is_new = new != *old || cluster.wanted_by(TABLES_BUCKET_ID) != Some(&wanted);
+        is_new.then(|| cluster.to_adjust(new, wanted))
     }
 
     fn tables_bucket(&self) -> Option<(Bucket, Wanted)> {

@@ -48,7 +48,7 @@ impl<K: PartialEq, T> FairQueue<K, T> {
         !self.is_empty() && self.position_of(tenant).is_some()
     }
 
-    #[inline]
+    #[inline(always)]
     pub(crate) fn push(&mut self, tenant: K, item: T) {
         let served = self.level;
         let at = match (&mut self.lanes[..], self.len) {
@@ -82,12 +82,25 @@ impl<K: PartialEq, T> FairQueue<K, T> {
         self.take_first(at)
     }
 
-    /// Takes the next item of this tenant, out of turn.
+    /// Begins the next turn, and shows its tenant's items. [`Self::pop_of`] takes as many of them as the caller wants.
     #[inline]
+    pub(crate) fn next_turn(&mut self) -> Option<(&K, &VecDeque<T>)> {
+        let lane = self.lanes.iter().min_by_key(|lane| lane.served)?;
+        self.level = self.level.max(lane.served);
+        (!lane.items.is_empty()).then_some((&lane.tenant, &lane.items))
+    }
+
+    /// Takes the next item of this tenant. It costs what was [charged](Self::charge).
+    #[inline(always)]
     pub(crate) fn pop_of(&mut self, tenant: &K) -> Option<T> {
-        let at = self.position_of(tenant)?;
-        self.lanes[at].served += 1;
-        self.take_first(at)
+        self.take_first(self.position_of(tenant)?)
+    }
+
+    /// Shows the items of a tenant.
+    pub(crate) fn items_of(&self, tenant: &K) -> impl Iterator<Item = &T> {
+        self.position_of(tenant)
+            .into_iter()
+            .flat_map(|at| &self.lanes[at].items)
     }
 
     /// Takes the oldest item of the longest lane.
@@ -138,14 +151,14 @@ impl<K: PartialEq, T> FairQueue<K, T> {
         (self.lanes.iter()).position(|lane| lane.tenant == *tenant || active(Mutant::TenantsShareOneLane))
     }
 
-    #[inline]
+    #[inline(always)]
     fn take_first(&mut self, at: usize) -> Option<T> {
-        let item = self.lanes[at].items.pop_front()?;
-        self.len -= 1;
-        if self.lanes[at].items.is_empty() && self.lanes.len() > 1 {
-            self.lanes.remove(at);
+        if self.lanes.len() > 1 && self.lanes[at].items.len() == 1 {
+            self.len -= 1;
+            return self.lanes.remove(at).items.pop_front();
         }
-        Some(item)
+        self.len = self.len.saturating_sub(1);
+        self.lanes[at].items.pop_front()
     }
 }
 

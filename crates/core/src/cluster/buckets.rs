@@ -35,7 +35,8 @@ pub enum Flaw {
     PoolNotUpgraded,
     /// The bucket of DynamoDB's tables was to be dropped, mapped to a Redis database, or given other settings.
     #[error(
-        "the bucket '{TABLES_BUCKET}' holds all of DynamoDB's tables, and only its copies and groups can be changed; \
+        "the bucket '{TABLES_BUCKET}' holds all of DynamoDB's tables, and only its copies, groups and \
+         'requests_max' can be changed; \
          use DynamoDB's operations to delete a table or to let its items expire"
     )]
     Pool,

@@ -50,6 +50,9 @@ pub struct Options {
     /// The request is one of many that bring data in, as a restore's are. It gets only the capacity that other clients
     /// leave.
     pub is_bulk: bool,
+    /// The request is a later part of a client's command, which no quota of requests may stop halfway. Only the
+    /// client's own node knows this.
+    pub is_continued: bool,
     /// The timeout in milliseconds; the default if `None`.
     pub timeout_ms: Option<u32>,
 }
@@ -394,6 +397,23 @@ impl Command {
         }
     }
 
+    /// Sets [`Options::is_continued`].
+    pub fn mark_continued(&mut self) {
+        match self {
+            Self::Batch(batch) => batch.commands.iter_mut().for_each(Self::mark_continued),
+            Self::Get(Get { options, .. })
+            | Self::Put(Put { options, .. })
+            | Self::Update(UpdateKey { options, .. })
+            | Self::View(ViewKey { options, .. })
+            | Self::List(List { options, .. })
+            | Self::Keys(Keys { options, .. })
+            | Self::Clear(Clear { options, .. })
+            | Self::Inspect(Inspect { options, .. })
+            | Self::Import(Import { options, .. })
+            | Self::Call(Call { options, .. }) => options.is_continued = true,
+        }
+    }
+
     /// The commands of a batch, or else this one.
     #[must_use]
     #[inline]
@@ -421,7 +441,7 @@ impl Command {
     /// True if a full available bucket refuses the command.
     #[must_use]
     pub(crate) fn adds_data(&self) -> bool {
-        let is_expiry = |step: &Update| matches!(step, Update::Expire { .. } | Update::Persist);
+        let is_expiry = |step: &Update| matches!(step, Update::Expire { .. } | Update::Persist | Update::GetEx(_));
         match self {
             Self::Update(key) if key.update.steps().iter().all(is_expiry) => false,
             Self::Put(_) | Self::Update(_) | Self::Import(_) => !self.frees_space(),

@@ -1,6 +1,7 @@
 //! The commands that wait for the end of a burst. They begin together, so that the store fetches their records
 //! together, from memory or from the disk. If they are too many for one burst, their buckets take turns.
 
+use crate::base::id::BucketId;
 use crate::base::time::Time;
 use crate::model::bucket::Mode;
 use crate::model::command::{Command, Get, Put, Target, UpdateKey, ViewKey};
@@ -62,39 +63,42 @@ impl Node {
         self.turn.len() == self.site.commit_writes_max && self.turn.iter().all(is_small)
     }
 
-    /// Takes the next commands to prefetch together, and deducts their records from what the burst has left. They are
-    /// of one bucket, so that they can share a commit.
-    fn take_due(&mut self, records_left: &mut usize, commands_left: usize, due: &mut Vec<WaitingCommand>) {
-        let Some(first) = self.turn.pop() else { return };
-        let bucket = first.command.bucket().expect("it has a target");
-        let mut records = records_of(&first.command);
-        due.push(first);
-        while records < *records_left
-            && due.len() < commands_left.min(PREFETCHED_COMMANDS)
-            && let Some(waiting) = self.turn.pop_of(&bucket)
-        {
-            records += records_of(&waiting.command);
-            due.push(waiting);
-        }
-        self.turn.charge(&bucket, (records - due.len()) as u64);
+    /// The bucket whose turn it is, and how many of its commands begin together, so that they can share a commit. Their
+    /// records are deducted from what the burst has left.
+    fn next_run(&mut self, records_left: &mut usize, commands_left: usize) -> Option<(BucketId, usize)> {
+        let (&bucket, commands) = self.turn.next_turn()?;
+        let mut records = 0;
+        let fits = |waiting: &&WaitingCommand| {
+            let fits = records < *records_left;
+            records += if fits { records_of(&waiting.command) } else { 0 };
+            fits
+        };
+        let count = commands
+            .iter()
+            .take(commands_left.min(PREFETCHED_COMMANDS))
+            .take_while(fits)
+            .count();
+        self.turn.charge(&bucket, records as u64);
         *records_left = records_left.saturating_sub(records);
+        (count > 0).then_some((bucket, count))
     }
 
     /// Begins the commands that have waited. What is too much for one burst waits for the next, which is due at once.
     pub(super) fn run_turn(&mut self, cache: &mut dyn CachedRecords) {
         let mut records_left = BURST_RECORDS_MAX;
         let mut commands_left = self.turn.len();
-        let mut due = Vec::with_capacity(commands_left.min(PREFETCHED_COMMANDS));
-        while records_left > 0 && commands_left > 0 {
-            self.take_due(&mut records_left, commands_left, &mut due);
-            commands_left -= due.len();
-            let questions = Vec::from_iter(due.iter().map(|waiting| self.question_of(&waiting.command)));
+        while let Some((bucket, count)) = self.next_run(&mut records_left, commands_left) {
+            commands_left -= count;
+            let commands = self.turn.items_of(&bucket).take(count);
+            let mut questions = Vec::with_capacity(count);
+            questions.extend(commands.map(|waiting| self.question_of(&waiting.command)));
             let own = questions
                 .iter()
                 .flatten()
                 .filter(|(question, _)| self.site.routing.is_own(&question.key));
             prefetch_for_reads(own.map(|(question, _)| &question.want), cache);
-            for (waiting, question) in due.drain(..).zip(questions) {
+            for question in questions {
+                let waiting = self.turn.pop_of(&bucket).expect("they were counted");
                 match question {
                     Some(question) => self.begin_read(waiting, question, cache),
                     None => self.begin_waiting(waiting),

@@ -16,7 +16,7 @@ use crate::base::map::FastMap;
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::{Hlc, Now, Time, Wall};
 use crate::model::bucket::{StorageClass, Stored};
-use crate::model::causality::Record;
+use crate::model::causality::{Payload, Record};
 use crate::model::key::{RecordKey, after_prefix};
 use crate::model::keyspace::listed::listed_as;
 use crate::model::storage::{Direction, Range, ScanPage, StoreOp};
@@ -123,6 +123,7 @@ impl Census {
     }
 
     /// Follows a write to an available bucket.
+    #[inline]
     pub(crate) fn on_write(
         &mut self,
         place: Place,
@@ -134,12 +135,8 @@ impl Census {
         let Some(count) = self.counts.get_mut(&place) else {
             return;
         };
-        let shown = |record: &Record| listed_as(key, record, None, cleared_at, wall).is_some();
-        let held = |record: Option<&Record>| match record {
-            Some(record) if shown(record) => held_by(key, record),
-            _ => Stored::default(),
-        };
-        let [old, new] = change.map(held);
+        let old = change[0].map_or_else(Stored::default, |record| shown_by(key, record, cleared_at, wall));
+        let new = change[1].map_or_else(Stored::default, |record| shown_by(key, record, cleared_at, wall));
         if let Some(stored) = &mut count.stored {
             *stored = stored.plus(new).minus(old);
         }
@@ -299,6 +296,33 @@ impl Reading {
     }
 }
 
+/// What a record holds, if it shows without its head.
+#[inline(always)]
+fn shown_by(key: &RecordKey, record: &Record, cleared_at: Hlc, wall: Wall) -> Stored {
+    let is_shown = match record {
+        // Most records are plain values, for which every write would pay the general rule.
+        Record::Lww(plain)
+            if matches!(plain.payload, Payload::Value(_))
+                && plain.expiry.at.is_none()
+                && plain.shares.is_empty()
+                && plain.observed.is_none() =>
+        {
+            plain.timestamp.hlc > cleared_at
+        }
+        // Only reading the range tells whether these have expired.
+        Record::Lww(counter) if counter.observed.is_some() => {
+            counter.has_content() && counter.last_write().hlc > cleared_at
+        }
+        _ => listed_as(key, record, None, cleared_at, wall).is_some(),
+    };
+    if is_shown {
+        held_by(key, record)
+    } else {
+        Stored::default()
+    }
+}
+
+#[inline(always)]
 fn held_by(key: &RecordKey, record: &Record) -> Stored {
     let value_bytes = match record {
         Record::Lww(record) => record.payload.bytes(),
@@ -310,9 +334,10 @@ fn held_by(key: &RecordKey, record: &Record) -> Stored {
     }
 }
 
+#[inline]
 fn expiry_of(record: &Record) -> Option<Wall> {
     match record {
-        Record::Lww(record) => record.expires_at(),
+        Record::Lww(record) => record.expiry.at.and_then(|_at| record.expires_at()),
         Record::Siblings(record) => record
             .siblings
             .iter()

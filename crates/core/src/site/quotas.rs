@@ -141,7 +141,11 @@ impl Quotas {
             let own = limited.check(requests, adds_data, now);
             checked = std::mem::replace(&mut checked, Ok(())).and(own);
         });
-        checked?;
+        let is_continued = || (command.items().iter()).any(|item| item.options().is_some_and(|it| it.is_continued));
+        match checked {
+            Err(Cause::TooManyRequests { .. }) if is_continued() => {}
+            checked => checked?,
+        }
         self.visit(command, |limited, requests, _| limited.tokens -= f64::from(requests));
         Ok(())
     }

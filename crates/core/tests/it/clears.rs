@@ -18,6 +18,7 @@ const STRICT: Options = Options {
     stale: false,
     by_key: false,
     is_bulk: false,
+    is_continued: false,
     timeout_ms: None,
 };
 

@@ -24,6 +24,7 @@ const EVERYWHERE: Options = Options {
     stale: false,
     by_key: false,
     is_bulk: false,
+    is_continued: false,
     timeout_ms: None,
 };
 

@@ -17,6 +17,7 @@ const ALL: Options = Options {
     stale: false,
     by_key: false,
     is_bulk: false,
+    is_continued: false,
     timeout_ms: None,
 };
 

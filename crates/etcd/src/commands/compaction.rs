@@ -68,6 +68,10 @@ pub(crate) async fn sweep(tx: &Tx) -> SweepResult {
     if tx.context().must_free_space() {
         // A deletion frees nothing until it is compacted, and Kubernetes compacts only after a put, which is refused.
         history.state.floor = history.state.revision;
+    } else if history.is_at_size_limit() && term.target.get().is_none() && has_events(&history).await {
+        // The events at the floor keep what they have replaced, so the floor needs a revision without any.
+        history.state.revision += 1;
+        history.state.floor = history.state.revision;
     } else if now_ms >= term.aging_due_ms.get() {
         term.aging_due_ms.set(compact_old(&mut history).await);
     }
@@ -94,6 +98,13 @@ pub(crate) async fn sweep(tx: &Tx) -> SweepResult {
         swept.lag_ms.get_or_insert(0);
     }
     Ok(swept.report(tx, Task::Compaction))
+}
+
+/// True if the sweep has not removed all events.
+async fn has_events(history: &History<'_>) -> bool {
+    let start = names::event(history.state.swept);
+    let page = history.tx.scan(Range::forwards(start, end_of(names::EVENTS), 1)).await;
+    !page.records.is_empty() || page.next.is_some()
 }
 
 /// Raises the floor over a page of events that are older than [`HISTORY_MS`]. Returns when to look again.

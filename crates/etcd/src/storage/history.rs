@@ -76,8 +76,11 @@ impl<'a> History<'a> {
 
     /// True if the disk is full, or the bucket with its history has reached its `bytes_max`.
     pub(crate) fn is_full(&self) -> bool {
-        let context = self.tx.context();
-        context.is_full || (1..=self.opened.bytes).contains(&context.size.bytes_max)
+        self.tx.context().is_full || self.is_at_size_limit()
+    }
+
+    pub(crate) fn is_at_size_limit(&self) -> bool {
+        (1..=self.opened.bytes).contains(&self.tx.context().size.bytes_max)
     }
 
     pub(crate) fn has_changes(&self) -> bool {

@@ -77,7 +77,11 @@ pub trait Output: Sized {
 impl Operation<'_> {
     /// The job for the leader.
     pub fn job(self) -> Job {
-        self.added_to(&JobBuilder::pipeline()).finish()
+        // No quota may take a lock from its holder, or keep it there.
+        let is_exempt = matches!(self, Self::Renew { .. } | Self::Unlock { .. });
+        self.added_to(&JobBuilder::pipeline())
+            .finish()
+            .counting((!is_exempt).into())
     }
 
     /// Like [`Self::job`], for a read that is to return the bucket's revision too. See [`result_at_revision`].

@@ -311,6 +311,7 @@ impl Fixture {
             stale: false,
             by_key: false,
             is_bulk: false,
+            is_continued: false,
             timeout_ms: Some(TIMEOUT_MS_MAX),
         };
         (Target { bucket, key, sort }, options)

@@ -395,6 +395,7 @@ impl KeyValueClients {
                 stale: false,
                 by_key: false,
                 is_bulk: false,
+                is_continued: false,
                 timeout_ms: Some(timeout_ms as u32),
             };
             let target = history.keys[key].target.clone();

@@ -126,4 +126,9 @@ impl Tx {
     pub fn work_done(&self) -> usize {
         self.state().write_set.work.done
     }
+
+    /// About the memory that the job's writes take so far.
+    pub fn written_bytes(&self) -> usize {
+        self.state().write_set.writes.bytes()
+    }
 }

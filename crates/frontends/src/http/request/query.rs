@@ -244,6 +244,7 @@ impl Query {
             stale: self.stale,
             by_key: false,
             is_bulk: false,
+            is_continued: false,
             timeout_ms: self.timeout_ms,
         };
         if let Some(consistency) = self.consistency {

@@ -70,6 +70,7 @@ fn deadlines_and_w_reach_the_core() {
             stale: false,
             by_key: false,
             is_bulk: false,
+            is_continued: false,
             timeout_ms: Some(7),
         };
         assert_eq!(got, expected);

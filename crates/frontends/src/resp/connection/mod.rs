@@ -444,8 +444,9 @@ impl Connection {
         let entry = self.pending.at(index);
         entry.is_in_parts = true;
         match next {
-            Next::Ask(command, answer) => {
+            Next::Ask(mut command, answer) => {
                 entry.answer = answer;
+                command.mark_continued();
                 host.submit(ticket, command);
             }
             Next::Send(request, answer) => {

@@ -143,9 +143,10 @@ async fn drive(tx: &Tx, task: Task, is_read_only: bool) -> Result<Finished> {
             }
             Stop::Command(words) => match admit(tx, &words, is_read_only) {
                 Ok(spec) => {
+                    let written_bytes = tx.written_bytes();
                     let answer = dispatch::call(tx, &words).await;
-                    // As in Redis, a full bucket stops no script halfway.
-                    if spec.may_write() && !matches!(answer, Reply::Error(_)) {
+                    // A full bucket stops no script that has removed something.
+                    if spec.may_write() && tx.written_bytes() != written_bytes {
                         tx.may_exceed_size.set(true);
                     }
                     reply = Some(answer);

@@ -1,7 +1,7 @@
 //! Enters each request of a client into the accounts of its bucket and its tables.
 
 use torc_core::model::command::Command;
-use torc_core::model::outcome::Outcome;
+use torc_core::model::outcome::{Cause, Failure, Outcome};
 use torc_frontends::requests::Verdict;
 
 use crate::shell::engine::waiters::Subject;
@@ -34,7 +34,7 @@ impl Charge {
 
     #[inline]
     pub fn end(self, subject: &Subject, outcome: &Outcome, took_us: u64, accounts: &mut Accounts) {
-        let is_error = matches!(outcome, Outcome::Failed(failure) if Verdict::of_failure(failure) != Verdict::Refused);
+        let is_error = matches!(outcome, Outcome::Failed(failure) if is_error(failure));
         self.each(subject, accounts, |account| {
             account.errors += u64::from(is_error) * u64::from(self.requests);
             account.time_us += took_us * u64::from(self.requests);
@@ -52,4 +52,9 @@ impl Charge {
             accounts.of_table(&table.name).into_iter().for_each(&change);
         }
     }
+}
+
+fn is_error(failure: &Failure) -> bool {
+    let is_of_quota = matches!(failure.cause, Cause::Full { .. } | Cause::TooManyRequests { .. });
+    is_of_quota || Verdict::of_failure(failure) != Verdict::Refused
 }

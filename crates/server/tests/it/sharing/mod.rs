@@ -8,6 +8,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use torc_frontends::findings::table;
 
+use crate::backups::{Target, back_up};
 use crate::dynamodb::{call, new_table, of_item};
 use crate::etcd::{self, Gateway, all_at, putting};
 use crate::harness::{Cluster, Node, Reply, Settings, done, err, eventually, on_a_terminal, torc};
@@ -153,16 +154,13 @@ fn a_full_table_and_a_full_etcd_bucket_refuse_alone_and_can_be_emptied() {
 
     run(&cluster, "bucket set k8s --bytes-max 45KB");
     let mut gateway = Gateway::at(&cluster[2], "k8s");
-    eventually("the bucket is full", WAIT, || {
-        gateway.post("kv/put", &putting("k", &value())).0 != 200
-    });
+    (0..5).for_each(|key| _ = gateway.put(&key.to_string(), &value()));
     assert!(
         gateway
             .refusal("kv/put", &putting("k", "v"))
             .contains("database space exceeded")
     );
-    let revision = gateway.ask("kv/deleterange", &all_at(0))["header"]["revision"].take();
-    gateway.ask("kv/compaction", &json!({ "revision": revision }));
+    gateway.ask("kv/deleterange", &all_at(0));
     eventually("the bucket has room", WAIT, || {
         gateway.post("kv/put", &putting("k", "v")).0 == 200
     });
@@ -196,6 +194,19 @@ fn too_many_requests_get_the_error_on_which_each_protocol_backs_off() {
     });
     (0..20).for_each(|id| drop(call(node, "PutItem", &item("Others", id)).expect(200)));
 
+    assert_eq!(
+        node.get("/metrics")
+            .metric(r#"torc_requests_total{operation="get",outcome="failed"}"#),
+        0.0
+    );
+
+    let pairs = String::from_iter((0..3_000).map(|key| format!(" {key} v")));
+    eventually("a long command begins", WAIT, || {
+        let reply = node.resp().call(&format!("MSET{pairs}"));
+        assert!(reply == Reply::ok() || reply.text().starts_with("BUSY"), "{reply:?}");
+        reply == Reply::ok()
+    });
+
     let mut client = node.database(1);
     let applied = (0..20)
         .filter(|_round| matches!(client.call("INCR n"), Reply::Integer(_)))
@@ -224,6 +235,24 @@ fn a_full_bucket_runs_a_script_to_its_end_once_it_has_written() {
     assert_eq!(eval(&format!("redis.call('LPOP', 'jobs') {count}")), Reply::Integer(1));
     assert_eq!(eval(&format!("#!lua flags=allow-oom\n{count}")), Reply::Integer(2));
     assert!(eval(count).text().contains("OOM"));
+    assert!(
+        eval(&format!("redis.call('DEL', 'absent') {count}"))
+            .text()
+            .contains("OOM")
+    );
     client.call("DEL jobs");
     near.go(&cluster[0]);
+}
+
+#[test]
+#[ignore = "takes seconds: cargo xtask ci tests"]
+fn a_restore_brings_back_the_quotas_of_tables() {
+    let target = Target::new();
+    let cluster = target.cluster(1, "");
+    create_table(&cluster[0], "Orders");
+    run(&cluster, "bucket set ddb.Orders --requests-max 70");
+    back_up(&cluster);
+    run(&cluster, "bucket set ddb.Orders --requests-max 0");
+    run(&cluster, "restore latest --all --replace --yes");
+    assert_eq!(cluster[0].json("/v1/buckets/ddb.Orders")["requests_max"], 70);
 }

@@ -36,7 +36,7 @@ impl Service {
         true
     }
 
-    #[inline]
+    #[inline(always)]
     pub(super) fn finish(&mut self, done: Done, share: &BudgetShare, site: &mut Site) {
         let Some(running) = self.running.take() else { return };
         site.stats.expired_keys += u64::from(done.deleted.expired);

@@ -80,6 +80,7 @@ fn options() -> impl Strategy<Value = Options> {
         stale: false,
         by_key: false,
         is_bulk: false,
+        is_continued: false,
         timeout_ms,
     })
 }
