@@ -276,9 +276,9 @@ fn table(all: &BucketsView, is_for_person: bool, accounts: Option<&AccountsView>
     let columns = ["name", "mode", "conflict", "n", "r", "w", "durability", "storage"];
     let mut header = Vec::from(columns);
     if is_for_person {
+        header.extend(accounts.into_iter().flat_map(|_| &top::COLUMNS[..3]));
         header.extend(["api", "split"]);
     }
-    header.extend(accounts.into_iter().flat_map(|_| &top::COLUMNS[..3]));
     table.load_style(TableStyle::new()).set_header(header);
     for bucket in all.buckets.iter().chain(&all.pool).chain(all.tables.iter().flatten()) {
         let name = bucket.name.as_str();
@@ -306,9 +306,9 @@ fn table(all: &BucketsView, is_for_person: bool, accounts: Option<&AccountsView>
         let account = account.as_ref().map(top::cells);
         let mut cells = Vec::from(cells);
         if is_for_person {
+            cells.extend(account.iter().flat_map(|account| &account[..3]).map(String::as_str));
             cells.extend(more);
         }
-        cells.extend(account.iter().flat_map(|account| &account[..3]).map(String::as_str));
         table.add_row(Vec::from_iter(cells.into_iter().map(one_line)));
     }
     table.trim_fmt()

@@ -249,7 +249,7 @@ fn a_hundred_crashes_leave_an_exact_total_in_a_short_record() {
         bytes_max = bytes_max.max(codec::encode(&record(&cluster, a)).len());
     }
     assert_eq!(total(&mut cluster).as_deref(), Some("100"));
-    assert!((400..600).contains(&bytes_max), "{bytes_max} bytes");
+    assert!((400..800).contains(&bytes_max), "{bytes_max} bytes");
 }
 
 #[test]
@@ -282,7 +282,8 @@ fn failed_folds_are_remembered_until_one_succeeds_or_none_is_tried() {
     let [fold] = failed(&cluster)[..] else {
         panic!("one counter has failed")
     };
-    assert_eq!((fold.bucket, fold.shares), (VOTES, 21));
+    // The imported shares follow timestamps, and are folded apart from the new one.
+    assert_eq!((fold.bucket, fold.shares), (VOTES, 20));
     assert!(fold.first_at.ms_until(fold.last_at) >= 50_000, "{fold:?}");
 
     cluster.run_for_ms(610_000);

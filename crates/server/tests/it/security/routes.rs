@@ -35,8 +35,8 @@ const TABLE: [(&str, &str); 9] = [
     ("ba", "importRecord importRecords loadEtcd putBucket dropBucket"),
     (
         "ma",
-        "metrics status showSecurity cluster mayStop machineMayStop ring partitions stats slow showBackup \
-         showHintsPace showAntiEntropyPace showScrubPace \
+        "metrics status showSecurity cluster mayStop machineMayStop ring partitions stats slow accounts top \
+         showBackup showHintsPace showAntiEntropyPace showScrubPace \
          showReapingPace showTransfersPace",
     ),
     (
