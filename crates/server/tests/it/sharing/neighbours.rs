@@ -1,7 +1,8 @@
 //! Measures what each kind of heavy neighbour does to a light client of every protocol, on three nodes:
 //! `cargo test --release -p torc --test it -- --ignored --nocapture heavy_neighbours`.
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::ops::Range;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
@@ -9,65 +10,66 @@ use serde_json::{Value, json};
 use super::{create_table, run};
 use crate::dynamodb::{call, of_item};
 use crate::etcd::{self, ETCD, Gateway, all_at, putting};
-use crate::harness::{Cluster, Node, Reply, command, resident_kib};
+use crate::harness::{Cluster, Node, Reply, Resp, command, resident_kib};
 use crate::memcached::talk;
 
 const RUN_TIME: Duration = Duration::from_secs(8);
 const PAUSE: Duration = Duration::from_millis(5);
 
-/// One round of a neighbour's work. Its second argument is the number of its connection.
-type Round = fn(&Node, usize);
+/// One round of a neighbour's work. It takes the number of its connection, and returns how many requests were served.
+type Round = fn(&Node, usize) -> usize;
 
 /// Each neighbour, with its number of connections.
 const NEIGHBOURS: [(&str, usize, Round); 7] = [
-    ("none", 0, |_, _| {}),
+    ("none", 0, |_, _| 0),
     ("pipelines of `SET`, available", 8, |node, _| {
-        pipeline(node, "heavy", "", 2_000, 100)
+        pipeline(node, "heavy", 2_000, 100)
     }),
     ("pipelines of `SET`, consistent", 8, |node, _| {
-        pipeline(node, "strict", "", 2_000, 100)
+        pipeline(node, "strict", 2_000, 100)
     }),
-    ("`SET`s of 500 KB", 8, |node, _| {
-        pipeline(node, "heavy", "", 10, 500_000)
-    }),
-    ("`MULTI` of 300,000 `SET`s", 1, |node, _| {
-        pipeline(node, "strict", "MULTI", 300_000, 50)
-    }),
+    ("`SET`s of 500 KB", 8, |node, _| pipeline(node, "heavy", 10, 500_000)),
+    ("`MULTI` of 300,000 `SET`s", 1, transaction),
     ("`Scan` in 16 segments", 16, scan),
     ("20 etcd watchers that don't read", 1, stall_watchers),
 ];
 
-fn pipeline(node: &Node, bucket: &str, first: &str, count: usize, value_bytes: usize) {
+fn pipeline(node: &Node, bucket: &str, count: usize, value_bytes: usize) -> usize {
     let mut client = node.resp();
     client.call(&format!("TORC.USE {bucket}"));
-    if !first.is_empty() {
-        client.call(first);
-    }
-    let value = vec![b'x'; value_bytes];
-    for keys in Vec::from_iter(0..count).chunks(2_000) {
-        let sets = Vec::from_iter(
-            keys.iter()
-                .map(|key| command(&[b"SET", key.to_string().as_bytes(), &value])),
-        );
-        client.send_raw(&sets.concat()).expect("sent");
-        keys.iter().for_each(|_| drop(client.reply()));
-    }
-    if !first.is_empty() {
-        client.call("EXEC");
-    }
+    set_all(&mut client, 0..count, value_bytes)
 }
 
-fn scan(node: &Node, segment: usize) {
+fn transaction(node: &Node, _: usize) -> usize {
+    let mut client = node.resp();
+    client.call("TORC.USE strict");
+    client.call("MULTI");
+    for first in (0..300_000).step_by(2_000) {
+        set_all(&mut client, first..first + 2_000, 50);
+    }
+    matches!(client.call("EXEC"), Reply::Array(_)).into()
+}
+
+fn set_all(client: &mut Resp, keys: Range<usize>, value_bytes: usize) -> usize {
+    let value = vec![b'x'; value_bytes];
+    let sets = Vec::from_iter(keys.map(|key| command(&[b"SET", key.to_string().as_bytes(), &value])));
+    client.send_raw(&sets.concat()).expect("sent");
+    sets.iter()
+        .filter(|_set| client.reply().is_ok_and(|reply| reply == Reply::ok()))
+        .count()
+}
+
+fn scan(node: &Node, segment: usize) -> usize {
     let mut request = json!({"TableName": "Events", "TotalSegments": 16, "Segment": segment});
     request["FilterExpression"] = "attribute_exists(flagged)".into();
-    call(node, "Scan", &request);
+    (call(node, "Scan", &request).status == 200).into()
 }
 
-fn stall_watchers(node: &Node, _: usize) {
+fn stall_watchers(node: &Node, _: usize) -> usize {
     let _watchers = Vec::from_iter((0..20).map(|_| Gateway::at(node, "copy").watch(0)));
     let mut writer = Gateway::at(node, "copy");
     let put = putting("k", &"x".repeat(100_000));
-    (0..300).for_each(|_| drop(writer.post("kv/put", &put)));
+    (0..300).filter(|_round| writer.post("kv/put", &put).0 == 200).count()
 }
 
 /// The CPU time of a node's own thread so far, in microseconds.
@@ -137,6 +139,7 @@ fn prepared() -> Cluster {
         .nodes
         .iter()
         .for_each(|node| node.set("memcached.bucket", "\"cache\""));
+    cluster.nodes.iter().for_each(|node| node.set("memory_max", "\"1GiB\""));
     cluster.start_all();
     ["Orders", "Events"]
         .into_iter()
@@ -159,18 +162,19 @@ fn prepared() -> Cluster {
 #[ignore = "no test: a measurement"]
 fn heavy_neighbours() {
     let cluster = prepared();
-    println!("| neighbour | light requests | errors | p99, ms | longest, ms | elections | MiB of the largest node |");
-    println!("|---|--:|--:|--:|--:|--:|--:|");
+    println!("| neighbour | its requests | light requests | errors | p99, ms | longest, ms | elections | MiB |");
+    println!("|---|--:|--:|--:|--:|--:|--:|--:|");
     for (name, connections, round) in NEIGHBOURS {
         let before = terms(&cluster);
         let is_over = AtomicBool::new(false);
+        let served = &AtomicUsize::new(0);
         let (waits, errors, kib) = std::thread::scope(|scope| {
             let is_over = &is_over;
             let node = &cluster[0];
             for number in 0..connections {
                 scope.spawn(move || {
                     while !is_over.load(Ordering::Relaxed) {
-                        round(node, number)
+                        served.fetch_add(round(node, number), Ordering::Relaxed);
                     }
                 });
             }
@@ -187,7 +191,7 @@ fn heavy_neighbours() {
         let [p99, longest] = [waits.len() * 99 / 100, waits.len() - 1].map(|at| waits[at] / 1_000);
         let mib = kib.unwrap_or(0) >> 10;
         println!(
-            "| {name} | {} | {errors} | {p99} | {longest} | {elections} | {mib} |",
+            "| {name} | {served:?} | {} | {errors} | {p99} | {longest} | {elections} | {mib} |",
             waits.len()
         );
     }
