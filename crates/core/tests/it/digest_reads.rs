@@ -116,7 +116,7 @@ fn plant_strings(cluster: &mut Cluster, count: usize) {
 }
 
 /// Any record, with clocks and expiries on both sides of the cluster's time, and so of a clear.
-fn any_record(bucket: BucketId, random: &mut Random, now: Wall) -> Record {
+fn any_record(bucket: BucketId, sort: &str, random: &mut Random, now: Wall) -> Record {
     let mut draw = |bound: u64| random.next_u64() % bound;
     let times = [PAST_MS, PAST_MS + 1, now.0 + 4_000, now.0 + 4_001, now.0 + 4_002];
     let [written, expiry_set, cleared] = [(); 3].map(|()| times[draw(5) as usize]);
@@ -129,7 +129,12 @@ fn any_record(bucket: BucketId, random: &mut Random, now: Wall) -> Record {
         return Record::Lww(LwwRecord {
             timestamp: stamp(written),
             payload,
-            cleared_at: if draw(3) == 0 { stamp(cleared).hlc } else { Hlc::ZERO },
+            // In a field, this would mark a write that its head must know of.
+            cleared_at: if draw(3) == 0 && sort.is_empty() {
+                stamp(cleared).hlc
+            } else {
+                Hlc::ZERO
+            },
             expiry,
             ..LwwRecord::default()
         });
@@ -169,10 +174,10 @@ fn mixed_cluster(seed: u64, bucket: BucketId) -> Cluster {
         let fields = if at == 0 { 1_500 } else { random.next_u64() % 4 };
         let sorts = (0..fields).map(|field| format!("\x01{field}"));
         for sort in sorts.chain((at % 7 != 1).then(String::new)) {
-            let record = any_record(bucket, &mut random, now);
+            let record = any_record(bucket, &sort, &mut random, now);
             plant(&mut cluster, &replicas, bucket, (&key, sort.as_bytes()), record);
             if random.next_u64().is_multiple_of(1_500) {
-                let other = any_record(bucket, &mut random, now);
+                let other = any_record(bucket, &sort, &mut random, now);
                 let node = [replicas[at % 3]];
                 plant(&mut cluster, &node, bucket, (&key, sort.as_bytes()), other);
             }

@@ -150,7 +150,8 @@ fn long_answers_that_many_ask_for_at_once_hold_no_more_than_all_clients_may() {
     }
     let is_whole = |reply: &Reply| matches!(reply, Reply::Array(items) if items.len() == 8_000);
     assert!(is_whole(&resp.call("HGETALL hash")), "one alone fits");
-    all_ask_at_once(node, 100, b"HGETALL hash\r\n");
+    let refused = all_ask_at_once(node, 100, b"HGETALL hash\r\n");
+    assert!(refused > 0, "they asked for more than there is");
 }
 
 /// The replicas' answers to GET and MGET were counted by nobody until all of them had come.
@@ -171,7 +172,9 @@ fn large_values_that_many_ask_for_at_once_hold_no_more_than_all_clients_may() {
         Duration::from_secs(30),
         || matches!(resp.call(&all), Reply::Array(items) if items.len() == 20),
     );
-    all_ask_at_once(node, 100, format!("{all}\r\n").as_bytes());
+    let refused = all_ask_at_once(node, 100, format!("{all}\r\n").as_bytes());
+    assert!(refused > 0, "they asked for more than there is");
+    // One cached value goes straight into the sockets, so none of these need be refused.
     all_ask_at_once(node, 400, b"GET k0\r\n");
     eventually(
         "one alone fits again",
@@ -189,13 +192,13 @@ fn with_little_memory() -> Cluster {
 }
 
 /// Many clients ask for the same long answer: together they want far more than all may hold. On a starved machine most
-/// may be told that replicas answer too late; then they ask again.
-fn all_ask_at_once(node: &Node, count: usize, command: &[u8]) {
-    let are_answered = (0..3).any(|_| has_answered_in_time(node, count, command));
-    assert!(are_answered, "most were told that replicas were missing");
+/// may be told that replicas answer too late; then they ask again. Returns how many were refused.
+fn all_ask_at_once(node: &Node, count: usize, command: &[u8]) -> usize {
+    let refused = (0..3).find_map(|_| refused_if_in_time(node, count, command));
+    refused.expect("most were told that replicas were missing")
 }
 
-fn has_answered_in_time(node: &Node, count: usize, command: &[u8]) -> bool {
+fn refused_if_in_time(node: &Node, count: usize, command: &[u8]) -> Option<usize> {
     let clients: Vec<TcpStream> = (0..count)
         .map(|_| TcpStream::connect(node.resp_address()).expect("the node takes clients"))
         .collect();
@@ -219,9 +222,7 @@ fn has_answered_in_time(node: &Node, count: usize, command: &[u8]) -> bool {
     }
     println!("answers under way hold {most} KiB, {refused} were refused, {late} came too late");
     assert!(most < GROWTH_KIB_MAX + (40 << 10), "answers under way hold {most} KiB");
-    let are_in_time = late < count / 2;
-    assert!(refused > 0 || !are_in_time, "they asked for more than there is");
-    are_in_time
+    (late < count / 2).then_some(refused)
 }
 
 /// Replies that had not come were counted as if they were half as long as the longest value.

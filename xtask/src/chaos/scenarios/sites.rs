@@ -2,6 +2,7 @@
 //! has a wrong clock or dies. No request at a running node may fail, and `torc cluster wait` must end.
 
 use std::path::Path;
+use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
@@ -15,6 +16,7 @@ use crate::chaos::nodes::cluster::Cluster;
 use crate::chaos::nodes::connection::Connection;
 use crate::chaos::nodes::node::{Node, Standing};
 use crate::chaos::options::Options;
+use crate::children;
 
 const READY_TIME_MAX: Duration = Duration::from_secs(60);
 /// Each site writes a long value so often: about 200 KB a second that don't compress much.
@@ -49,7 +51,7 @@ pub fn run(options: &Options, program: &Path, dir: &Path) -> anyhow::Result<()> 
             trouble.begin(&site, &wan)?;
             serve(&cluster, &merging, draw.below(u64::MAX), options.fault_seconds)?;
             trouble.end(&site, &wan)?;
-            cluster.contact().at_socket("cluster wait --timeout 300")?;
+            await_settled(&cluster.contact())?;
             cluster.note("settled".into());
         }
     }
@@ -77,6 +79,13 @@ impl Trouble {
             Self::Clocks(_) | Self::SiteDown => restart(site, 0),
         }
     }
+}
+
+fn await_settled(node: &Node) -> anyhow::Result<()> {
+    let address = format!("127.0.0.1:{}", node.base_port + 2);
+    let mut wait = Command::new(node.program());
+    wait.args(["--addr", &address, "cluster", "wait", "--timeout", "120"]);
+    children::run(&mut wait, 3 * READY_TIME_MAX)
 }
 
 fn restart(site: &[&Node], ahead_ms: i64) -> anyhow::Result<()> {
