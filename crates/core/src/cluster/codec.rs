@@ -395,6 +395,25 @@ mod tests {
     }
 
     #[test]
+    fn quotas_have_these_bytes_for_ever() {
+        let quota = Quota {
+            bytes_max: 8,
+            requests_max: 9,
+        };
+        let bucket = Bucket {
+            requests_max: 7,
+            table_quotas: [("T".into(), quota)].into(),
+            ..Bucket::consistent(BucketId(5), "c")
+        };
+        let bytes = b"\x01\x85\x80\x80\x80\x80\x08\x01c\x02\x03\x06quorum\x06quorum\x02\x01\x01\x00\x80\x80\x40\x64\
+            \x07\x01\x01T\x08\x09";
+        assert_eq!(
+            (&to_bytes(1, &bucket)[..], from_bytes(1, bytes)),
+            (&bytes[..], Some(bucket))
+        );
+    }
+
+    #[test]
     fn an_etcd_bucket_has_these_bytes_for_ever() {
         let bucket = Bucket::etcd(BucketId(5), "c");
         let bytes =

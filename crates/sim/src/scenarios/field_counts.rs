@@ -27,9 +27,12 @@ pub(crate) fn each_replica_has_missed_another_member(seed: u64) {
         let outcome = fixture.ask(primary, to_add(&fixture, member..member + 1), &[unreached]);
         assert!(matches!(outcome, Some(Outcome::Updated(..))), "{outcome:?}");
     }
+    // A write that reaches all makes their heads equal again.
+    fixture.outcome_of(primary, to_add(&fixture, 102..103));
+    fixture.pass_ms(20);
     fixture.world.network.cut(one, primary);
     let outcome = fixture.outcome_of(one, to_count(&fixture));
-    assert_eq!(length_in(&outcome), MEMBERS + 2);
+    assert_eq!(length_in(&outcome), MEMBERS + 3);
 }
 
 /// The scan that builds the count does not show the members whose commit is under way.
