@@ -1,6 +1,7 @@
 //! What a configuration file of Torc 0.1.0 says of the directory, the members and the buckets. Other settings are the
 //! server's concern.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
@@ -182,5 +183,7 @@ fn usual(id: u32, name: &str, mode: Mode, conflict: Conflict) -> Bucket {
         value_bytes_max: 1 << 20,
         siblings_max: 100,
         size: Size::default(),
+        requests_max: 0,
+        table_quotas: BTreeMap::new(),
     }
 }

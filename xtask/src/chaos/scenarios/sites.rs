@@ -51,7 +51,7 @@ pub fn run(options: &Options, program: &Path, dir: &Path) -> anyhow::Result<()> 
             trouble.begin(&site, &wan)?;
             serve(&cluster, &merging, draw.below(u64::MAX), options.fault_seconds)?;
             trouble.end(&site, &wan)?;
-            await_settled(&cluster.contact())?;
+            await_settled(cluster.contact())?;
             cluster.note("settled".into());
         }
     }
