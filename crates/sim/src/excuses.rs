@@ -18,6 +18,8 @@ pub enum Excuse {
     HintHandedOver,
     /// A removed node that still runs counts as a fallback.
     RemovedFallback,
+    /// A removed node that reaches only fallbacks counts its own copy, although another node has replaced it.
+    RemovedCoordinator,
     /// A removed replica counts for a put that it held, although its disk was destroyed before the answer.
     RemovedReplicaDestroyed,
     /// One ring ends a move and removes a replica, whose copy still counts for the move.

@@ -116,6 +116,13 @@ pub(crate) fn check(
         if fallbacks.iter().any(|host| world.is_removed(*host)) {
             world.coverage.excuse(Excuse::RemovedFallback);
         }
+        // A removed node that has heard of nothing writes to itself, although the others have replaced it by now.
+        let is_removed_replica = is_without_replicas && world.is_removed(asked) && !key.replicas.contains(&asked);
+        let has_own_copy = is_removed_replica && is_there(&asked) && held(asked);
+        if has_own_copy {
+            world.coverage.excuse(Excuse::RemovedCoordinator);
+        }
+        let replicas = replicas + usize::from(has_own_copy);
         let holders = replicas + fallbacks.iter().filter(|host| !put.strict && is_there(host)).count();
         if holders < usize::from(count) {
             return Violation::new(

@@ -28,6 +28,8 @@ struct Expected {
     floor: i64,
     /// The present hub has it.
     is_created: bool,
+    /// The client has read the response to its creation. Earlier progress of the stream is not about it.
+    is_confirmed: bool,
 }
 
 /// Why the node has sent a job. Each has at most one under way.
@@ -70,7 +72,10 @@ impl Watcher {
 
     pub(super) fn move_to(&mut self, host: usize) {
         let mut watches = std::mem::take(&mut self.watches);
-        watches.values_mut().for_each(|watch| watch.is_created = false);
+        for watch in watches.values_mut() {
+            watch.is_created = false;
+            watch.is_confirmed = false;
+        }
         *self = Self {
             connection: self.connection + 1,
             watches,
@@ -89,6 +94,7 @@ impl Watcher {
                 next_revision: rng.pick(&[0, past, checker.compacted]),
                 floor: 0,
                 is_created: false,
+                is_confirmed: false,
             };
             self.last_id += 1;
             self.watches.insert(self.last_id, watch);
@@ -197,11 +203,12 @@ impl Watcher {
             checker.on_told(reply.revision, 0)?;
             let response: WatchResponse = reply.decode().expect("a response can be read");
             if response.watch_id < 0 {
-                let mut created = self.watches.values_mut().filter(|watch| watch.is_created);
-                created.try_for_each(|watch| watch.on_progress(reply.revision, checker))?;
+                let mut confirmed = self.watches.values_mut().filter(|watch| watch.is_confirmed);
+                confirmed.try_for_each(|watch| watch.on_progress(reply.revision, checker))?;
                 continue;
             }
             let watch = self.watches.get_mut(&response.watch_id).expect("the watch is open");
+            watch.is_confirmed = true;
             if response.created && watch.next_revision == 0 {
                 watch.next_revision = reply.revision + 1;
             } else if response.canceled {
@@ -221,7 +228,7 @@ impl Watcher {
     /// A watch that lacks events of the history.
     pub(super) fn lagging(&self, checker: &Checker) -> Option<String> {
         let last = checker.history.revision();
-        let lags = |watch: &&Expected| !watch.is_created || !watch.due(last, checker).is_empty();
+        let lags = |watch: &&Expected| !watch.is_confirmed || !watch.due(last, checker).is_empty();
         self.watches.values().find(lags).map(|watch| format!("{watch:?}"))
     }
 }
