@@ -91,6 +91,12 @@ torc_txn::planted_bugs! {
     TurnsIgnoreCost: Scenario("neighbours::a_table_has_costly_jobs"),
     /// A bucket waits for a slot although another holds them all, and queues for more.
     NoSlotsBeside: Scenario("neighbours::a_bucket_floods_a_node"),
+    /// All long writes of a bucket begin at once.
+    WriteWindowUnbounded: Scenario("neighbours::a_bucket_writes_long_values"),
+    /// A read passes a write that waits for room in its bucket's window.
+    HeldWriteOvertaken: Scenario("neighbours::a_bucket_writes_long_values"),
+    /// Writes that wait for slow replicas keep the later ones from beginning.
+    SlowWriteKeepsWindow: Scenario("neighbours::a_bucket_writes_long_values"),
     /// An entry is proposed while it has only some writes of a large job.
     EntryHasPartOfJob: Scenario("neighbours::a_large_transaction_is_one_entry"),
     /// Each node allows a whole quota of requests.

@@ -9,6 +9,7 @@ use crate::model::outcome::{Cause, Failure, Outcome};
 use crate::model::storage::CachedRecords;
 use crate::site::admission::AdmissionLimits;
 use crate::site::local::Origin;
+use crate::site::write_windows::{Entered, Entry, LONG_WRITE_BYTES};
 
 /// A request that waits to begin.
 #[derive(Debug)]
@@ -16,6 +17,13 @@ pub(super) struct WaitingRequest {
     id: RequestId,
     command: Command,
     deadline: Time,
+}
+
+impl WaitingRequest {
+    fn bucket(&self) -> BucketId {
+        let first = self.command.items().first();
+        first.and_then(Command::bucket).unwrap_or(BucketId(0))
+    }
 }
 
 impl Node {
@@ -56,33 +64,81 @@ impl Node {
             return None;
         }
         // Calls to consistent buckets bypass admission control: they have bounds of their own.
-        if matches!(request.command, Command::Call(_)) || self.admission.enter() {
+        if matches!(request.command, Command::Call(_)) {
             return Some(request);
         }
-        let bucket = request
-            .command
-            .items()
-            .first()
-            .and_then(Command::bucket)
-            .unwrap_or(BucketId(0));
-        if self.admission.enter_beside(bucket) {
+        let bytes = request.command.items().iter().map(Command::payload_bytes).sum();
+        if bytes < LONG_WRITE_BYTES && self.write_windows.is_idle() && self.admission.enter() {
             return Some(request);
         }
-        let deadline = self.deadline_of(&request.command);
-        let Request { id, command } = request;
-        let waiting = WaitingRequest { id, command, deadline };
-        if let Some(oldest) = self.admission.wait_in(bucket, waiting, deadline, self.site.now.time) {
+        self.admit_or_hold(request, bytes)
+    }
+
+    fn admit_or_hold(&mut self, Request { id, command }: Request, bytes: usize) -> Option<Request> {
+        let deadline = self.deadline_of(&command);
+        let request = WaitingRequest { id, command, deadline };
+        let bucket = request.bucket();
+        let entry = Entry {
+            id,
+            bytes,
+            deadline,
+            request,
+        };
+        match self.write_windows.enter(bucket, entry, self.site.now.time) {
+            Entered::Begins(request) => {
+                return self.take_slot(request).map(|it| Request {
+                    id,
+                    command: it.command,
+                });
+            }
+            Entered::Held => {}
+            Entered::Refused(request) => self.turn_away(&request),
+        }
+        None
+    }
+
+    /// Hands a request back if it has got a slot; queues it otherwise.
+    fn take_slot(&mut self, request: WaitingRequest) -> Option<WaitingRequest> {
+        let bucket = request.bucket();
+        if self.admission.enter() || self.admission.enter_beside(bucket) {
+            return Some(request);
+        }
+        let deadline = request.deadline;
+        if let Some(oldest) = self.admission.wait_in(bucket, request, deadline, self.site.now.time) {
             self.turn_away(&oldest);
         }
         None
     }
 
-    /// Starts queued requests while the limit allows.
+    /// Starts queued requests while the limits allow.
     pub(super) fn let_in(&mut self, cache: &mut dyn CachedRecords) {
-        while let Some(waiting) = self.admission.next(self.site.now.time) {
-            let WaitingRequest { id, command, deadline } = waiting;
+        while let Some(WaitingRequest { id, command, deadline }) = self.next_waiting() {
             self.begin_or_keep(Origin::Client(id), command, deadline);
             self.settle(cache);
+        }
+    }
+
+    #[inline]
+    fn next_waiting(&mut self) -> Option<WaitingRequest> {
+        let now = self.site.now.time;
+        loop {
+            let queued = self.admission.next(now);
+            if queued.is_some() || self.write_windows.is_idle() {
+                return queued;
+            }
+            let held = self.write_windows.next(now)?;
+            if let Some(request) = self.take_slot(held) {
+                return Some(request);
+            }
+        }
+    }
+
+    /// Frees what an answered request has taken.
+    #[inline]
+    pub(super) fn leave_admission(&mut self, id: RequestId) {
+        self.admission.leave();
+        if !self.write_windows.is_idle() {
+            self.write_windows.leave(id);
         }
     }
 
@@ -91,9 +147,13 @@ impl Node {
         for late in self.admission.shed(self.site.now.time) {
             self.turn_away(&late);
         }
+        for late in self.write_windows.advance(self.site.now.time) {
+            self.turn_away(&late);
+        }
     }
 
     fn turn_away(&mut self, waiting: &WaitingRequest) {
+        self.write_windows.leave(waiting.id);
         self.site.stats.busy += 1;
         let retry_after_ms = self.admission.retry_after_ms(self.site.now.time);
         let failure = Failure::refused(Cause::Busy { retry_after_ms });

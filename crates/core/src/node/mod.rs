@@ -26,6 +26,7 @@ mod request;
 mod ring;
 mod starts;
 mod step_aside;
+mod timers;
 mod tombstone_gc;
 mod turn;
 mod view;
@@ -54,7 +55,7 @@ use crate::gossip::member::Usage;
 use crate::metadata::group::Group;
 use crate::model::command::Command;
 use crate::model::outcome::Outcome;
-use crate::model::storage::{BootState, CachedRecords, ReplicaState, StoreReply, Uncached};
+use crate::model::storage::{BootState, CachedRecords, StoreReply, Uncached};
 use crate::node::admission::WaitingRequest;
 use crate::node::bulk::Bulk;
 use crate::node::clients::Clients;
@@ -74,6 +75,7 @@ use crate::site::backlog::Charge;
 use crate::site::event::Event;
 use crate::site::local::{Local, Origin, RunsAt};
 use crate::site::quotas::Quotas;
+use crate::site::write_windows::WriteWindows;
 
 pub use self::accounts::Counted;
 pub use self::backlogs::SWEEP;
@@ -93,6 +95,7 @@ pub struct Node {
     pub(crate) site: Site,
     operations: Operations,
     admission: Admission<WaitingRequest>,
+    write_windows: WriteWindows<WaitingRequest>,
     bulk: Bulk,
     /// The commands that wait for the end of the burst.
     turn: FairQueue<BucketId, WaitingCommand>,
@@ -178,6 +181,7 @@ impl Node {
             site,
             operations,
             admission: Admission::default(),
+            write_windows: WriteWindows::default(),
             bulk: Bulk::default(),
             turn: FairQueue::default(),
             quotas: Quotas::default(),
@@ -304,43 +308,6 @@ impl Node {
         std::mem::swap(out, &mut self.site.out);
     }
 
-    /// When `Input::Tick` is due next.
-    #[must_use]
-    pub fn next_deadline(&self) -> Time {
-        if self.is_in_burst() {
-            return self.site.now.time;
-        }
-        self.site
-            .deadlines
-            .next()
-            .min(self.site.looks.next())
-            .min(self.admission.due())
-            .min(self.bulk.due())
-            .min(self.accounts_due())
-            .min(self.local_replica.due())
-            .min(self.local_replica.field_scans_due())
-            .min(self.housekeeping_at)
-            .min(self.gossip.next_deadline())
-            .min(self.scrub.due())
-            .min(self.anti_entropy.due(&self.site))
-            .min(self.hints.next_deadline(&self.site))
-            .min(self.tombstone_gc.due())
-            .min(self.cleanup.due())
-            .min(self.rebuild.due())
-            .min(self.moves.due)
-            .min(self.step_aside_due())
-            .min(self.group.due())
-            .min(self.clients_due())
-            .min(self.consistent.due(self.site.now.time))
-            .min(
-                self.postponed
-                    .iter()
-                    .map(|waiting| waiting.2)
-                    .min()
-                    .unwrap_or(Time::NEVER),
-            )
-    }
-
     fn on_stored(&mut self, token: Token, reply: StoreReply, storage: Option<&mut dyn CachedRecords>) {
         self.site.background.controller.on_stored(token, self.site.now.time);
         if self.site.census.awaits(token) {
@@ -390,70 +357,6 @@ impl Node {
                 }
                 // Hints and local writes share one backlog limit, so a stored hint may make room for a waiting write.
                 self.local_replica.stamp_waiting(&mut self.site);
-            }
-        }
-    }
-
-    /// Runs the timers.
-    fn on_time(&mut self) {
-        let now = self.site.now;
-        while let Some(due) = self.site.deadlines.pop_due(now.time) {
-            for id in due.into_iter().filter(|id| self.operations.has(*id)) {
-                self.site.notify(id, Event::Deadline);
-            }
-        }
-        self.turn_away_late();
-        self.local_replica.turn_away_late(&mut self.site);
-        self.local_replica.advance_field_scans(&mut self.site);
-        self.refuse_postponed();
-        self.advance_pacing();
-        while let Some(due) = self.site.looks.pop_due(now.time) {
-            for id in due.into_iter().filter(|id| self.operations.has(*id)) {
-                self.site.notify(id, Event::Check);
-            }
-        }
-        self.advance_gossip();
-        self.advance_step_aside();
-        self.advance_accounts();
-        self.scrub.advance(&mut self.site);
-        self.anti_entropy.advance(&mut self.site);
-        self.hints.advance(&mut self.site);
-        self.advance_gc();
-        self.cleanup
-            .advance(|key| self.local_replica.is_busy_with(key), &mut self.site);
-        self.advance_settling();
-        self.group.advance(&mut self.site);
-        if now.time >= self.rebuild.due().min(self.housekeeping_at) {
-            self.advance_rebuild();
-        }
-        if now.time >= self.moves.due.min(self.housekeeping_at) {
-            self.advance_moves();
-        }
-        if now.time < self.housekeeping_at {
-            return;
-        }
-        self.housekeeping_at = now.time.plus_ms(HOUSEKEEPING_MS);
-        self.site.on_housekeeping();
-        self.judge_disk();
-        self.local_replica.tighten();
-        self.check_transfers();
-        self.check_sweeps();
-        self.boots.retain_kept(|place| {
-            self.hints.has_for(place, &self.site) || self.site.replica_states.of(place) == Some(ReplicaState::Copying)
-        });
-        self.boots.advance(&mut self.site);
-        let replica = &self.local_replica;
-        (self.site).age_writes(replica.last_commit(), |commit| replica.is_answered_up_to(commit));
-        self.tombstone_gc.on_tick(&mut self.site);
-        self.repair();
-        let has_jumped = self.site.has_just_jumped();
-        if now.time >= self.pulse_at || has_jumped {
-            self.pulse_at = now.time.plus_ms(PULSE_MS);
-            // Peers that have recently got a gossip message need no pulse.
-            let is_stale = |node: &NodeId| has_jumped || self.gossip.said_at(*node).plus_ms(PULSE_MS / 2) <= now.time;
-            let peers: Vec<NodeId> = self.site.peers.connected().filter(is_stale).collect();
-            if !peers.is_empty() {
-                self.site.send(&peers, Message::Pulse);
             }
         }
     }
@@ -543,7 +446,7 @@ impl Node {
     fn answer(&mut self, origin: Origin, outcome: Outcome) {
         match origin {
             Origin::Client(request) => {
-                self.admission.leave();
+                self.leave_admission(request);
                 self.reply(request, outcome);
             }
             Origin::Bulk(request) => self.on_bulk_ended(request, outcome),

@@ -214,6 +214,7 @@ impl Node {
             + self.postponed.len()
             + self.waiting_commands()
             + self.bulk.waiting()
+            + self.write_windows.held()
             + self.consistent.in_flight()
             + self.admission.view(self.site.now.time).waiting
             + self.hints.in_flight()

@@ -45,6 +45,7 @@ pub(crate) mod silence;
 pub(crate) mod stats;
 pub(crate) mod step_aside;
 mod wide_reads;
+pub(crate) mod write_windows;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;

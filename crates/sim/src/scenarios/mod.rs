@@ -217,6 +217,7 @@ const SCENARIOS: &[(&str, Scenario)] = named![
     resets::a_renewal_is_cut_off,
     resets::a_set_comes_between_a_reset_and_an_increment,
     neighbours::a_bucket_floods_a_node,
+    neighbours::a_bucket_writes_long_values,
     neighbours::a_table_has_costly_jobs,
     neighbours::a_large_transaction_is_one_entry,
     neighbours::all_nodes_meet_a_quota_of_requests,

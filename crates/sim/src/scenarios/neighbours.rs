@@ -61,9 +61,13 @@ fn get(bucket: BucketId) -> Command {
 }
 
 fn put(key: usize, ttl: Ttl) -> Command {
+    put_of(VALUE_BYTES, key, ttl)
+}
+
+fn put_of(bytes: usize, key: usize, ttl: Ttl) -> Command {
     Command::Put(Put {
         target: target(HEAVY, key),
-        action: PutAction::Value(Value::plain(vec![b'x'; VALUE_BYTES].into()), ttl),
+        action: PutAction::Value(Value::plain(vec![b'x'; bytes].into()), ttl),
         context: PutContext::Blind,
         request: None,
         options: Options::default(),
@@ -111,6 +115,23 @@ pub(crate) fn a_bucket_floods_a_node(seed: u64) {
         writes.iter().filter(is_refused).count() > 100,
         "the node had room for all"
     );
+}
+
+/// Only a few long writes are under way at first, so the other bucket finds short queues. Slow disks don't keep the
+/// rest from beginning, and the bucket's requests keep their order.
+pub(crate) fn a_bucket_writes_long_values(seed: u64) {
+    let mut fixture = cluster_with(seed, heavy_bucket(), 4);
+    (fixture.world.hosts.iter_mut()).for_each(|host| host.disk.mode = SyncMode::Slow(1_000_000));
+    let writes = Vec::from_iter((0..16).map(|key| begin(&mut fixture, 0, put_of(512 << 10, key, Ttl::Never))));
+    let reads = [LIGHT, HEAVY].map(|bucket| begin(&mut fixture, 0, get(bucket)));
+    let running = |fixture: &Fixture| fixture.node(0).admission().running;
+    fixture.pass_ms(40);
+    assert_eq!(running(&fixture), 4);
+    assert_eq!(reads.map(|id| fixture.outcomes.contains_key(&id)), [true, false]);
+    fixture.pass_ms(400);
+    assert!(running(&fixture) >= writes.len(), "writes wait for slow ones");
+    fixture.pass_ms(5_000);
+    assert!(writes.iter().all(|id| refusal(&fixture.outcomes[id]).is_none()));
 }
 
 /// One table sends costly jobs, and another many cheap ones, which must not wait for a costly one each.
