@@ -9,7 +9,7 @@ use crate::model::outcome::{Cause, Failure, Outcome};
 use crate::model::storage::CachedRecords;
 use crate::site::admission::AdmissionLimits;
 use crate::site::local::Origin;
-use crate::site::write_windows::{Entered, Entry, LONG_WRITE_BYTES};
+use crate::site::write_windows::{Entered, Entry, LONG_WRITE_BYTES, UNCOUNTED_MAX};
 
 /// A request that waits to begin.
 #[derive(Debug)]
@@ -67,7 +67,10 @@ impl Node {
         if matches!(request.command, Command::Call(_)) {
             return Some(request);
         }
-        let bytes = request.command.items().iter().map(Command::payload_bytes).sum();
+        let mut bytes: usize = request.command.items().iter().map(Command::payload_bytes).sum();
+        if self.admission.running() > UNCOUNTED_MAX && request.command.may_write() {
+            bytes = bytes.max(LONG_WRITE_BYTES);
+        }
         if bytes < LONG_WRITE_BYTES && self.write_windows.is_idle() && self.admission.enter() {
             return Some(request);
         }

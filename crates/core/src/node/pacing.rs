@@ -39,9 +39,11 @@ impl Node {
     pub(super) fn advance_pacing(&mut self) {
         let now = self.site.now.time;
         let requests = self.requests_so_far();
-        self.site
-            .background
-            .advance(now, requests, self.admission.is_pressed(now));
+        self.site.background.advance(
+            now,
+            requests,
+            self.admission.is_pressed(now) || self.write_windows.is_pressed(),
+        );
     }
 
     /// Samples the backlog of transfers, and updates what their pace depends on. Runs with the housekeeping.

@@ -1,4 +1,4 @@
-//! Bounds the bytes of long writes that each available bucket has under way. The queues to peers and to the disk serve
+//! Bounds the bytes of writes that each available bucket has under way. The queues to peers and to the disk serve
 //! all buckets in order, so whatever one bucket puts into them delays the others. A bucket whose *window* is full holds
 //! its further requests here, in their order.
 //!
@@ -14,8 +14,9 @@ use crate::base::time::Time;
 
 /// A window that is not yet full takes one more write of any size.
 const WINDOW_BYTES: usize = 2 << 20;
-/// Shorter writes are bounded by the number of running requests.
+/// A shorter write counts as this long, but only while more than [`UNCOUNTED_MAX`] requests run. Counting takes time.
 pub(crate) const LONG_WRITE_BYTES: usize = 1 << 10;
+pub(crate) const UNCOUNTED_MAX: usize = 1_024;
 const COUNTS_MS: u64 = 50;
 /// How often old writes and late requests are looked for.
 const CHECK_MS: u64 = 10;
@@ -140,6 +141,11 @@ impl<R> WriteWindows<R> {
     #[inline]
     pub(crate) fn due(&self) -> Time {
         if self.is_idle() { Time::NEVER } else { self.check_at }
+    }
+
+    /// True if so many requests are held that work which nobody waits for should yield.
+    pub(crate) fn is_pressed(&self) -> bool {
+        self.held() > WINDOW_BYTES / LONG_WRITE_BYTES
     }
 
     pub(crate) fn held(&self) -> usize {
