@@ -43,7 +43,7 @@ def run(*command: str, text: str = "") -> str:
     return ended.stdout
 
 
-def eventually(what: str, find: Callable[[], Any], seconds: float = 60) -> Any:
+def eventually(what: str, find: Callable[[], Any], seconds: float = 60, pause: float = 0.2) -> Any:
     """Returns the first result that is true. A connection that fails counts as a false one."""
     until = time.monotonic() + seconds
     while True:
@@ -53,7 +53,7 @@ def eventually(what: str, find: Callable[[], Any], seconds: float = 60) -> Any:
         except (OSError, http.client.HTTPException) as error:
             found = error
         assert time.monotonic() < until, f"not within {seconds} s: {what} ({found})"
-        time.sleep(0.2)
+        time.sleep(pause)
 
 
 def free_ports(count: int) -> int:

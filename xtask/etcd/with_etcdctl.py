@@ -1,12 +1,15 @@
-"""etcdctl's everyday commands, and its recipes for locks and elections while their node is killed."""
+"""etcdctl's everyday commands, and its recipes for locks and elections while their node is killed. Its leases
+must outlast a follower that is cut off."""
 
+import http.client
 import json
 import os
 import subprocess
+import time
 
 from cluster import Torc, eventually, run, start
 
-torc = Torc()
+torc = Torc("--allow-faults")
 os.environ["ETCDCTL_ENDPOINTS"] = ",".join(torc.endpoints)
 
 
@@ -53,6 +56,28 @@ status = json.loads(run("etcdctl", "endpoint", "status", "--cluster", "-w", "jso
 assert sum(it["Status"]["leader"] == it["Status"]["header"]["member_id"] for it in status) == 1
 for words in "endpoint health", "alarm list", "defrag", "endpoint status -w table":
     etcdctl(words)
+
+
+def inject(index: int, faults: dict[str, list[str]]) -> None:
+    connection = http.client.HTTPConnection(torc.nodes()[index]["http"], timeout=30)
+    connection.request("POST", "/v1/faults", json.dumps(faults))
+    assert connection.getresponse().status == 200
+
+
+leads = {it["Endpoint"]: it["Status"]["leader"] == it["Status"]["header"]["member_id"] for it in status}
+alone = next(index for index, address in enumerate(torc.endpoints) if not leads[f"http://{address}"])
+leases, renewers = [], []
+for _ in range(30):
+    leases.append(etcdctl("lease grant 10")[1])
+    renewers.append(begin("renewals", f"lease keep-alive {leases[-1]}"))
+inject(alone, {"cut": [f"n{index + 1}" for index in range(3) if index != alone]})
+time.sleep(25)
+inject(alone, {})
+torc.order("cluster", "wait")
+ended = set(leases) - set(etcdctl("lease list"))
+assert not ended, f"{len(ended)} of {len(leases)} leases have ended while a follower was cut off"
+for renewer in renewers:
+    renewer.terminate()
 
 first = begin("first", "elect boss ana")
 eventually("the first candidate leads", lambda: "ana" in said("first"))

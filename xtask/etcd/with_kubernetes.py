@@ -2,104 +2,21 @@
 in turn: deployments, events that expire, an informer that must miss nothing, and paged lists.
 Usage: with_kubernetes.py OBJECTS"""
 
-import http.client
 import json
-import secrets
-import ssl
 import sys
 import threading
 import time
-from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 from typing import Any
 from urllib.parse import urlencode
 
-from cluster import Torc, eventually, free_ports, run, start
+from cluster import eventually
+from kubernetes import ApiServer, flags_for, secured_torc
 
 EVENT_SECONDS = 20
-# The API server closes a connection that is idle for three times as long.
-IDLE_SECONDS_MAX = 30
 WRITERS = 24
 COUNTED = "/api/v1/namespaces/counted/configmaps"
-# The API server keeps no cache of secrets, so each page of their list is read from Torc.
 LISTED = "/api/v1/namespaces/listed/secrets"
-
-
-class ApiServer:
-    def __init__(self, torc: Torc) -> None:
-        self.port, self.token, self.local = free_ports(1), secrets.token_hex(), threading.local()
-        Path("tokens.csv").write_text(f"{self.token},admin,admin,system:masters\n")
-        run("openssl", "genrsa", "-out", "accounts.key", "2048")
-        start(
-            "kube-apiserver",
-            "kube-apiserver",
-            "--etcd-servers=" + ",".join(f"https://{address}" for address in torc.endpoints),
-            "--etcd-cafile=torc-ca.crt",
-            "--etcd-certfile=apiserver.crt",
-            "--etcd-keyfile=apiserver.key",
-            "--etcd-compaction-interval=60s",
-            "--watch-cache-sizes=secrets#0",
-            f"--event-ttl={EVENT_SECONDS}s",
-            "--bind-address=127.0.0.1",
-            "--advertise-address=127.0.0.1",
-            "--endpoint-reconciler-type=none",
-            f"--secure-port={self.port}",
-            "--cert-dir=certificates",
-            "--token-auth-file=tokens.csv",
-            "--authorization-mode=RBAC",
-            "--service-cluster-ip-range=10.89.0.0/24",
-            "--service-account-issuer=https://kubernetes.default.svc",
-            "--service-account-key-file=accounts.key",
-            "--service-account-signing-key-file=accounts.key",
-        )
-        eventually("the API server is ready", lambda: self.ask("GET", "/api/v1/namespaces/default")[0] == 200, 180)
-        cluster = {"server": f"https://127.0.0.1:{self.port}", "certificate-authority": "certificates/apiserver.crt"}
-        config = {
-            "clusters": [{"name": "torc", "cluster": cluster}],
-            "users": [{"name": "admin", "user": {"token": self.token}}],
-            "contexts": [{"name": "torc", "context": {"cluster": "torc", "user": "admin"}}],
-            "current-context": "torc",
-        }
-        Path("kubeconfig").write_text(json.dumps(config))
-        self.manager = start("manager", "kube-controller-manager", "--kubeconfig=kubeconfig", "--secure-port=0")
-
-    def connect(self) -> http.client.HTTPSConnection:
-        context = ssl.create_default_context(cafile="certificates/apiserver.crt")
-        return http.client.HTTPSConnection("127.0.0.1", self.port, timeout=90, context=context)
-
-    def headers(self, method: str) -> dict[str, str]:
-        kind = "application/merge-patch+json" if method == "PATCH" else "application/json"
-        return {"Authorization": f"Bearer {self.token}", "Content-Type": kind}
-
-    def ask(self, method: str, path: str, body: Any = None) -> tuple[int, Any]:
-        connection, used_at = self.local.__dict__.pop("last", (None, 0))
-        if not connection or time.monotonic() > used_at + IDLE_SECONDS_MAX:
-            connection = self.connect()
-        connection.request(method, path, body and json.dumps(body), self.headers(method))
-        response = connection.getresponse()
-        answer = response.read()
-        self.local.last = connection, time.monotonic()
-        return response.status, json.loads(answer) if answer.startswith(b"{") else answer
-
-    def do(self, method: str, path: str, body: Any = None) -> Any:
-        """Repeats a request that a lost node has failed, as a controller would. A repeated creation may find itself."""
-        for attempt in range(100):
-            status, answer = self.ask(method, path, body)
-            if status < 300 or (attempt > 0 and (method, status) in [("POST", 409), ("DELETE", 404)]):
-                return answer
-            assert status >= 500 or status == 429, f"{method} {path}: {status} {answer}"
-            time.sleep(0.2)
-        raise AssertionError(f"{method} {path} keeps failing: {answer}")
-
-    def pages(self, path: str) -> Iterator[Any]:
-        query = {"limit": "500"}
-        while True:
-            page = self.do("GET", f"{path}?{urlencode(query)}")
-            yield page
-            if not page["metadata"].get("continue"):
-                return
-            query["continue"] = page["metadata"]["continue"]
 
 
 class Informer(threading.Thread):
@@ -127,17 +44,6 @@ class Informer(threading.Thread):
                 self.version = metadata["resourceVersion"]
                 value = "gone" if event["type"] == "DELETED" else event["object"]["data"].get("count")
                 self.seen.setdefault(metadata["name"], []).append(value)
-
-
-def secured_torc() -> Torc:
-    key = "-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 2"
-    run(*f"openssl req -x509 {key} -subj /CN=clients -keyout clients.key -out clients.crt".split())
-    leaf = "-addext basicConstraints=CA:FALSE -addext extendedKeyUsage=clientAuth -CA clients.crt -CAkey clients.key"
-    run(*f"openssl req -x509 {key} -subj /CN=apiserver {leaf} -keyout apiserver.key -out apiserver.crt".split())
-    torc = Torc("--secure", etcd_client_ca_file=str(Path("clients.crt").resolve()))
-    torc.order("user", "create", "apiserver", "--grant", "write:etcd")
-    Path("torc-ca.crt").write_text(torc.order("tls", "ca"))
-    return torc
 
 
 def count_up(api: ApiServer, name: str, stop: threading.Event) -> list[str]:
@@ -173,7 +79,9 @@ def check_list(api: ApiServer, objects: int) -> None:
 
 def main() -> None:
     objects, torc = int(sys.argv[1]), secured_torc()
-    api = ApiServer(torc)
+    # With the default times, no compaction and no expiry would fall into the run.
+    api = ApiServer(*flags_for(torc), "--etcd-compaction-interval=60s", f"--event-ttl={EVENT_SECONDS}s")
+    manager = api.start_manager()
     for name in "counted", "listed":
         api.do("POST", "/api/v1/namespaces", {"metadata": {"name": name}})
     check_deployment(api, 3)
@@ -205,7 +113,7 @@ def main() -> None:
     api.do("POST", events, {"metadata": {"name": "short"}, "involvedObject": {"namespace": "default"}})
     assert api.ask("GET", f"{events}/short")[0] == 200
     eventually("the event has expired", lambda: api.ask("GET", f"{events}/short")[0] == 404, 3 * EVENT_SECONDS)
-    assert api.manager.poll() is None, "the controller manager has lost its lease"
+    assert manager.poll() is None, "the controller manager has lost its lease"
 
 
 main()

@@ -73,6 +73,9 @@ pub struct Settings {
     /// [new buckets: values]
     #[arg(long, value_parser = ["values", "all"])]
     ttl_for: Option<String>,
+    /// For how long an etcd bucket keeps history that no client compacts [new buckets: default, which is 24h]
+    #[arg(long, value_name = "TIME|default", value_parser = history)]
+    history: Option<Ttl>,
     /// Longest value [new buckets: 1MiB, or 2MiB with --api etcd]
     #[arg(long, value_name = "SIZE", value_parser = values::bytes::<u32>)]
     value_bytes_max: Option<u32>,
@@ -116,6 +119,11 @@ pub struct Settings {
     consent: Consent,
 }
 
+fn history(text: &str) -> Result<Ttl, String> {
+    let seconds = (text != "default").then(|| values::ttl(text));
+    Ok(Ttl(seconds.transpose()?))
+}
+
 impl Settings {
     fn body(&self) -> BucketSettings {
         BucketSettings {
@@ -130,6 +138,7 @@ impl Settings {
             storage: self.storage.as_deref().map(Into::into),
             ttl: self.ttl,
             ttl_for: self.ttl_for.as_deref().map(Into::into),
+            history: self.history,
             value_bytes_max: self.value_bytes_max,
             siblings_max: self.siblings_max,
             bytes_max: self.bytes_max.map(|size| size.0),

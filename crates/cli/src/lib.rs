@@ -11,6 +11,7 @@ pub mod command;
 mod console;
 pub mod dev;
 pub mod doctor;
+mod etcd_copy;
 mod export_import;
 mod failure;
 mod flags;

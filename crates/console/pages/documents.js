@@ -124,6 +124,7 @@
  * @property {string} storage
  * @property {number | null} ttl
  * @property {string} [ttl_for]
+ * @property {number} [history]
  * @property {number} value_bytes_max
  * @property {string} [api]
  * @property {number} [groups]

@@ -1,6 +1,8 @@
 //! What the fuzz target `etcd` runs: all that is parsed of a client's or a peer's bytes.
 
-use bytes::Bytes;
+use std::io::Cursor;
+
+use bytes::{Bytes, BytesMut};
 use prost::Message;
 use torc_txn::{JobWriter, Language, Replies};
 
@@ -8,13 +10,17 @@ use crate::client::{Call, Hub};
 use crate::job::{LANGUAGE, Reply};
 use crate::language::Etcd;
 use crate::memory::InMemory;
+use crate::protocol::authority::AuthorityFilter;
 use crate::protocol::grpc::Frames;
 use crate::protocol::messages::watch::WatchRequest;
 use crate::protocol::methods::{JsonTexts, Method};
+use crate::snapshot;
 
 /// Takes `data` as the body of a gRPC call, as that of a call at the gateway, as a peer's job, and as a leader's reply.
-/// Every request is tried as each method, on one bucket.
+/// Every request is tried as each method, on one bucket. It is also taken as HTTP/2, and as pages of a snapshot.
 pub fn feed(data: &[u8]) {
+    filter_frames(data);
+    read_snapshot(data);
     let mut bucket = InMemory::default();
     let mut frames = Frames::default();
     let mut texts = JsonTexts::default();
@@ -49,6 +55,30 @@ pub fn feed(data: &[u8]) {
     for _ in 0..2 {
         bucket.0.sweep();
         bucket.0.pass(60_000);
+    }
+}
+
+fn filter_frames(data: &[u8]) {
+    let mut filter = AuthorityFilter::new(|authority| authority.len() % 2 == 0);
+    let mut out = BytesMut::new();
+    let mut pieces = [&b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"[..]]
+        .into_iter()
+        .chain(data.chunks(7));
+    let _ = pieces.try_for_each(|piece| filter.push(piece, &mut out));
+}
+
+/// Reads an empty snapshot without its checksum, in which `data` follows the id of each page of the trees in turn.
+fn read_snapshot(data: &[u8]) {
+    const PAGE_BYTES: usize = 4_096;
+    let mut empty = Vec::new();
+    let written = snapshot::Writer::new(Cursor::new(Vec::new())).finish(|_| &mut empty);
+    let length = empty.len() - written.expect("a vector grows").len();
+    for start in (3 * PAGE_BYTES + 8..length).step_by(PAGE_BYTES) {
+        let mut file = empty[..length].to_vec();
+        file[start..].iter_mut().zip(data).for_each(|(old, new)| *old = *new);
+        if let Ok(mut reader) = snapshot::Reader::open(Cursor::new(file)) {
+            while let Ok(Some(_)) = reader.next_key() {}
+        }
     }
 }
 

@@ -15,6 +15,7 @@ use torc_txn::{Job, JobWriter, LanguageId, Replies};
 use crate::limits::KEY_BYTES_MAX;
 use crate::protocol::error::{Code, Error, Result};
 use crate::protocol::messages::kv::{HeaderResponse, KeyValue, RangeRequest, ResponseHeader};
+use crate::protocol::messages::load::LoadRequest;
 use crate::protocol::messages::watch::Event;
 use crate::protocol::methods::Method;
 
@@ -36,6 +37,8 @@ pub(crate) enum Kind {
     LeaseTimeToLive = 10,
     LeaseLeases = 11,
     Load = 12,
+    Delete = 13,
+    Dump = 14,
 }
 
 /// Whether a job may write.
@@ -46,7 +49,7 @@ pub(crate) enum Access {
 }
 
 impl Kind {
-    const ALL: [Self; 13] = [
+    const ALL: [Self; 15] = [
         Self::Summary,
         Self::Scan,
         Self::Events,
@@ -60,6 +63,8 @@ impl Kind {
         Self::LeaseTimeToLive,
         Self::LeaseLeases,
         Self::Load,
+        Self::Delete,
+        Self::Dump,
     ];
 
     /// A job of this kind. The leader prefetches the record of `first_key`, unless that is empty.
@@ -72,7 +77,10 @@ impl Kind {
         put_bytes(writer.out(), &first_key[..first_key.len().min(KEY_BYTES_MAX)]);
         writer.out().extend_from_slice(request);
         // A quota must not end leases, nor stop the reader that all watches share.
-        let is_exempt = matches!(self, Self::Summary | Self::Events | Self::LeaseKeepAlive | Self::Load);
+        let is_exempt = matches!(
+            self,
+            Self::Summary | Self::Events | Self::LeaseKeepAlive | Self::Load | Self::Dump
+        );
         declared(writer.finish()).counting((!is_exempt).into())
     }
 }
@@ -93,7 +101,8 @@ pub fn name_of(job: &Job) -> Option<&'static str> {
         Kind::Scan => Method::Range,
         Kind::Events => Method::Watch,
         Kind::Put => Method::Put,
-        Kind::DeleteRange => Method::DeleteRange,
+        Kind::Dump => Method::Snapshot,
+        Kind::DeleteRange | Kind::Delete => Method::DeleteRange,
         Kind::Txn => Method::Txn,
         Kind::Compact => Method::Compact,
         Kind::LeaseGrant => Method::LeaseGrant,
@@ -218,6 +227,9 @@ pub(crate) struct Scan {
     pub counted_before_next_page: u64,
     #[prost(bool, tag = 7)]
     pub is_continued: bool,
+    /// The keys are only measured.
+    #[prost(bool, tag = 8)]
+    pub is_measuring: bool,
 }
 
 /// The reply to a [`Scan`].
@@ -230,6 +242,55 @@ pub(crate) struct Scanned {
     /// The count of the whole range, once there is no rest.
     #[prost(uint64, tag = 3)]
     pub count: u64,
+    /// What the measured keys take in a response. A leader of 0.4.0 sends the keys instead.
+    #[prost(uint64, optional, tag = 4)]
+    pub measured_bytes: Option<u64>,
+}
+
+/// Begins a deletion that may take several jobs, or takes its next step.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct DeleteStep {
+    #[prost(bytes = "bytes", tag = 1)]
+    pub key: Bytes,
+    #[prost(bytes = "bytes", tag = 2)]
+    pub range_end: Bytes,
+    /// The revision of the deletion that has begun; else 0.
+    #[prost(int64, tag = 3)]
+    pub revision: i64,
+    #[prost(uint32, tag = 4)]
+    pub keys_max: u32,
+}
+
+/// The reply to a [`DeleteStep`].
+#[derive(Clone, Copy, PartialEq, Message)]
+pub(crate) struct Deleted {
+    #[prost(int64, tag = 1)]
+    pub revision: i64,
+    #[prost(int64, tag = 2)]
+    pub keys: i64,
+    #[prost(bool, tag = 3)]
+    pub is_whole: bool,
+}
+
+/// Where the next part of a dump begins. The default is its beginning.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct DumpCursor {
+    #[prost(int64, tag = 1)]
+    pub revision: i64,
+    #[prost(bytes = "bytes", tag = 2)]
+    pub key: Bytes,
+    /// It is set after the last key.
+    #[prost(int64, optional, tag = 3)]
+    pub lease: Option<i64>,
+}
+
+/// The reply to a [`DumpCursor`].
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Dumped {
+    #[prost(message, required, tag = 1)]
+    pub part: LoadRequest,
+    #[prost(message, required, tag = 2)]
+    pub next: DumpCursor,
 }
 
 /// Asks for the events from a position on. The job waits if there are none yet.

@@ -7,8 +7,9 @@ use bytes::Bytes;
 use prost::Message;
 use torc_txn::{Job, Language, LanguageId, SweepTask, Tx};
 
-use crate::commands::{compaction, events, leases, load, range, report_damage, txn, writes};
+use crate::commands::{compaction, deletion, dump, events, leases, load, range, report_damage, txn, writes};
 use crate::job::{self, Kind, LANGUAGE, Summary, put_failure, put_success};
+use crate::mutants::{Mutant, active};
 use crate::protocol::error::{Error, Result};
 use crate::protocol::messages::kv::CompactionRequest;
 use crate::protocol::messages::lease::LeaseId;
@@ -56,6 +57,9 @@ impl Language for Etcd {
 
     fn sweep_tasks(self: Rc<Self>) -> Vec<SweepTask> {
         vec![
+            SweepTask::new("deletion of a large range", async |tx| {
+                tx.operation(deletion::sweep(tx)).await
+            }),
             SweepTask::new("expiry of leases", async |tx| leases::sweep(tx).await),
             SweepTask::new("compaction of the history", async |tx| {
                 tx.operation(compaction::sweep(tx)).await
@@ -70,6 +74,8 @@ async fn perform(tx: &Tx, kind: Kind, request: Bytes, out: &mut Vec<u8>) -> Resu
     let is_about_load = kind == Kind::Load || (kind == Kind::Summary && !request.is_empty());
     match kind {
         _ if history.state.is_loading && !is_about_load => Err(Error::LOADING),
+        _ if history.state.is_deleting && waits_for_deletion(kind, history).await? => Err(Error::DELETING),
+        Kind::Dump => finish(&dump::read(history, decode(request)?).await?, history, out),
         Kind::Summary => {
             let state = history.state;
             let summary = Summary {
@@ -81,7 +87,7 @@ async fn perform(tx: &Tx, kind: Kind, request: Bytes, out: &mut Vec<u8>) -> Resu
         }
         Kind::Scan => finish(&range::part(history, decode(request)?).await?, history, out),
         Kind::Events => finish(&events::read(history, &decode(request)?).await?, history, out),
-        Kind::LeaseTimeToLive => finish(&leases::time_to_live(tx, &decode(request)?).await?, history, out),
+        Kind::LeaseTimeToLive => finish(&leases::time_to_live(history, &decode(request)?).await?, history, out),
         Kind::LeaseLeases => finish(&leases::list(tx).await?, history, out),
         Kind::Txn => {
             txn_size::check(&request)?;
@@ -95,6 +101,7 @@ async fn perform(tx: &Tx, kind: Kind, request: Bytes, out: &mut Vec<u8>) -> Resu
             finish(&writes::put(history, &put).await?, history, out)
         }
         Kind::DeleteRange => finish(&writes::delete_range(history, &decode(request)?).await?, history, out),
+        Kind::Delete => finish(&deletion::run(history, &decode(request)?).await?, history, out),
         Kind::Compact => {
             compaction::compact(history, decode::<CompactionRequest>(request)?.revision)?;
             finish(&(), history, out)
@@ -114,6 +121,17 @@ async fn perform(tx: &Tx, kind: Kind, request: Bytes, out: &mut Vec<u8>) -> Resu
             finish(&renewed, history, out)
         }
     }
+}
+
+/// True if a job would write between the steps of a large deletion, or see a part of it.
+async fn waits_for_deletion(kind: Kind, history: &History<'_>) -> Result<bool> {
+    Ok(match kind {
+        Kind::Summary | Kind::Events | Kind::Delete => false,
+        Kind::LeaseGrant | Kind::LeaseKeepAlive | Kind::LeaseTimeToLive | Kind::LeaseLeases => false,
+        Kind::Scan | Kind::Dump => deletion::is_overtaken(history).await?,
+        Kind::Put => !active(Mutant::PutWithinDeletion),
+        Kind::DeleteRange | Kind::Txn | Kind::Compact | Kind::LeaseRevoke | Kind::Load => true,
+    })
 }
 
 fn decode<T: Message + Default>(request: Bytes) -> Result<T> {

@@ -20,6 +20,7 @@ pub mod limits;
 mod memory;
 pub mod mutants;
 pub mod protocol;
+pub mod snapshot;
 mod storage;
 
 pub use job::{Reply, Summary, name_of};

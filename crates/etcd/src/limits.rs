@@ -26,7 +26,8 @@ pub fn deletion_bytes(key: &[u8]) -> u64 {
     4 * (key.len() + torc_txn::limits::ITEM_BYTES + 40) as u64
 }
 
-/// History is compacted by itself at this age, so that a bucket whose clients never compact does not fill its disks.
+/// History is compacted by itself at this age, unless the bucket's `history` says otherwise. So a bucket whose clients
+/// never compact does not fill its disks.
 pub const HISTORY_MS: u64 = 24 * 3_600_000;
 
 /// The highest revision of a source that every bucket takes. A restore goes on above all revisions that it may have

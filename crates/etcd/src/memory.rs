@@ -4,7 +4,7 @@ use bytes::Bytes;
 use prost::Message;
 use torc_txn::{Ending, Job, Languages, Memory};
 
-use crate::client::{Call, Ranging, RangingStep};
+use crate::client::{Call, Deleting, Ranging, RangingStep};
 use crate::job::{Reply, Summary};
 use crate::language::Etcd;
 use crate::protocol::error::Result;
@@ -29,9 +29,17 @@ impl InMemory {
         }
     }
 
-    /// Answers an encoded request of `Range`, or of a method that takes one job.
+    /// Answers an encoded request of `Range`, of `DeleteRange`, or of a method that takes one job.
     pub fn answer(&mut self, method: Method, request: &Bytes) -> Result<Reply> {
-        if method != Method::Range {
+        if method == Method::DeleteRange
+            && let Some(mut deleting) = Deleting::new(request)?
+        {
+            loop {
+                if let Some(reply) = deleting.on_reply(self.run(&deleting.call().job))? {
+                    return Ok(reply);
+                }
+            }
+        } else if method != Method::Range {
             return self.run(&Call::of(method, request)?.job);
         }
         let mut ranging = Ranging::new(request)?;

@@ -4,6 +4,8 @@ torc_txn::planted_bugs! {
     [GENERAL]
     /// The later jobs of a long range read the present, and not the revision of the first.
     RangeFollowsPresent: Run("etcd"),
+    /// A put runs between the steps of a large deletion.
+    PutWithinDeletion: Run("etcd"),
     /// A watch joins the shared reader although that has passed its next revision.
     WatchJoinsLate: Run("etcd"),
     /// A watch whose events were shed goes on after them.

@@ -180,6 +180,7 @@ fn usual(id: u32, name: &str, mode: Mode, conflict: Conflict) -> Bucket {
         storage: StorageClass::Disk,
         ttl_seconds: None,
         ttl_for: TtlFor::Values,
+        history_seconds: None,
         value_bytes_max: 1 << 20,
         siblings_max: 100,
         size: Size::default(),

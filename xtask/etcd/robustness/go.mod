@@ -59,6 +59,7 @@ require (
 	go.etcd.io/etcd/client/pkg/v3 v3.7.5 // indirect
 	go.etcd.io/etcd/client/v3 v3.7.5 // indirect
 	go.etcd.io/etcd/etcdctl/v3 v3.7.5 // indirect
+	go.etcd.io/etcd/etcdutl/v3 v3.7.5 // indirect
 	go.etcd.io/etcd/pkg/v3 v3.7.5 // indirect
 	go.etcd.io/etcd/server/v3 v3.7.5 // indirect
 	go.etcd.io/raft/v3 v3.7.0 // indirect
@@ -89,5 +90,8 @@ require (
 	sigs.k8s.io/yaml v1.6.0 // indirect
 )
 
-// etcdctl is built from here too: Debian and conda-forge have only its release 3.4.
-tool go.etcd.io/etcd/etcdctl/v3
+// etcdctl and etcdutl are built from here too: Debian and conda-forge have only the release 3.4.
+tool (
+	go.etcd.io/etcd/etcdctl/v3
+	go.etcd.io/etcd/etcdutl/v3
+)

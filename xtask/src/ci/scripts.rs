@@ -51,7 +51,7 @@ pub fn lint(root: &Path) -> anyhow::Result<String> {
         )?;
     }
     let modules = folder.join("node/node_modules");
-    for place in ["xtask/frameworks", "xtask/dynamodb", CONSOLE] {
+    for place in ["xtask/frameworks", "xtask/dynamodb", "xtask/etcd/clients", CONSOLE] {
         run(
             place,
             Command::new(modules.join(".bin/eslint")).env("NODE_PATH", &modules),

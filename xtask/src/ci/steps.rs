@@ -101,6 +101,9 @@ pub const PLAN: &[Round] = &[
                 product_step("etcd-etcdctl", &[], |root| etcd::step(root, "etcdctl")),
                 product_step("etcd-patroni", &[], |root| etcd::step(root, "patroni")),
                 product_step("etcd-kubernetes", &[], |root| etcd::step(root, "kubernetes")),
+                product_step("etcd-secrets", &[], |root| etcd::step(root, "secrets")),
+                product_step("etcd-moves", &[], |root| etcd::step(root, "moves")),
+                product_step("etcd-clients", &[], |root| etcd::step(root, "clients")),
                 product_step("etcd-robustness", &[], |root| etcd::step(root, "robustness")),
                 product_step("dist", &[], crate::dist::step),
                 product_step("failing-calls", FOR_PROCESS_TESTS, |root| {

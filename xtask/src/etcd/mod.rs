@@ -13,7 +13,10 @@ use crate::packages::tools::{self, Tool};
 use crate::{bench, children, go, packages, server};
 
 const PROGRAM_TIME_MAX: Duration = Duration::from_secs(40 * 60);
-const KUBERNETES: Tool = Tool::Exact("kube-apiserver", "kubernetes-server=1.34");
+const FOR_KUBERNETES: &[Tool] = &[
+    Tool::Exact("kube-apiserver", "kubernetes-server=1.34"),
+    Tool::Debian("openssl", "openssl"),
+];
 
 #[derive(Parser)]
 pub struct Options {
@@ -38,6 +41,16 @@ enum Check {
         #[arg(long, default_value_t = 100_000)]
         objects: u32,
     },
+    /// kube-apiserver in its default settings fills its cache of large secrets, while each node is killed in turn.
+    Secrets {
+        /// The size of all secrets.
+        #[arg(long, default_value_t = 1_000)]
+        megabytes: u32,
+    },
+    /// A Kubernetes moves from etcd to Torc and back, by snapshots.
+    Moves,
+    /// The clients for Java, Node and Python.
+    Clients,
     /// Patroni fails a PostgreSQL over.
     Patroni,
     /// etcdctl's everyday commands, its locks and its elections.
@@ -73,9 +86,17 @@ pub fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
     let programs = Programs::new(root, &torc)?;
     match &options.check {
         Check::Storage { only } => storage_suite::run(&programs, only),
-        Check::Kubernetes { objects } => {
-            let needed = [KUBERNETES, Tool::Debian("openssl", "openssl")];
-            programs.python("with_kubernetes.py", &objects.to_string(), &needed)
+        Check::Kubernetes { objects } => programs.python("with_kubernetes.py", &objects.to_string(), FOR_KUBERNETES),
+        Check::Secrets { megabytes } => programs.python("with_secrets.py", &megabytes.to_string(), FOR_KUBERNETES),
+        Check::Moves => {
+            programs.link(&bench::build_etcd(root)?.join("etcd"), "etcd")?;
+            programs.build("go.etcd.io/etcd/etcdctl/v3", "etcdctl")?;
+            programs.build("go.etcd.io/etcd/etcdutl/v3", "etcdutl")?;
+            programs.python("moving_kubernetes.py", "", FOR_KUBERNETES)
+        }
+        Check::Clients => {
+            programs.build_clients()?;
+            programs.python("with_clients.py", "../java:../java/* ../node/node_modules", &[])
         }
         Check::Patroni => programs.python("with_patroni.py", "", &[Tool::Debian("pg_lsclusters", "postgresql")]),
         Check::Etcdctl => {
@@ -129,6 +150,39 @@ impl Programs {
         let built = self.folder.join(name);
         go::build(&self.sources.join("robustness"), package, &built)?;
         self.link(&built, name)
+    }
+
+    /// Installs the libraries of the programs in `clients`, and lints and builds the one in Java.
+    fn build_clients(&self) -> anyhow::Result<()> {
+        let sources = self.sources.join("clients");
+        let built = self.folder.join("java").display().to_string();
+        packages::ensure_all(&[
+            ("node", "nodejs"),
+            ("npm", "npm"),
+            ("javac", "default-jdk-headless"),
+            ("mvn", "maven"),
+        ])?;
+        packages::from_npm(
+            &self.folder.join("node"),
+            &std::fs::read_to_string(sources.join("npm.txt"))?,
+        )?;
+        let run = |program: &str, words: &[&str]| {
+            children::run(
+                Command::new(program).current_dir(&sources).args(words),
+                PROGRAM_TIME_MAX,
+            )
+        };
+        let into = format!("-DoutputDirectory={built}");
+        run(
+            "mvn",
+            &["--quiet", "--batch-mode", "dependency:copy-dependencies", &into],
+        )?;
+        let lint = ["-Xlint:all,-classfile,-path", "-Werror"];
+        let libraries = format!("{built}/*");
+        run(
+            "javac",
+            &[&lint[..], &["-cp", &libraries, "-d", &built, "WithJetcd.java"]].concat(),
+        )
     }
 
     /// Gives a command these tools and the linked programs, and takes away what could name another server.

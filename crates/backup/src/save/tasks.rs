@@ -237,8 +237,10 @@ impl BackupPlan {
 /// The cluster's features, without release 0.5.0 if nothing in the backup needs it. Then a cluster whose upgrade is
 /// held can restore it.
 fn features_needed(cluster: &Cluster, partial: &BTreeSet<u32>) -> u64 {
-    let is_new =
-        |bucket: &Bucket| bucket.conflict == Conflict::Merge || bucket.ttl_for == TtlFor::All || bucket.has_new_quota();
+    let is_new = |bucket: &Bucket| {
+        let has_new_setting = bucket.ttl_for == TtlFor::All || bucket.history_seconds.is_some();
+        bucket.conflict == Conflict::Merge || has_new_setting || bucket.has_new_quota()
+    };
     if partial.is_empty() && !cluster.buckets().any(|(bucket, _)| is_new(bucket)) {
         return cluster.features() & !features::RELEASE_0_5;
     }

@@ -14,7 +14,7 @@ use http::Method;
 use serde::Deserialize;
 use serde_json::json;
 use torc_core::model::bucket::TABLES_BUCKET;
-use torc_frontends::http::api::{BucketMode, BucketView};
+use torc_frontends::http::api::{BucketApi, BucketMode, BucketView};
 use torc_host::config::home;
 use torc_redis::Piece;
 
@@ -24,7 +24,7 @@ use super::pieces::Pieces;
 use super::proof::{self, NO_RECORDS, Prover, Sum};
 use super::settings::Settings;
 use super::sources::buckets_in;
-use super::tables;
+use super::{etcd, tables};
 use crate::client::paths::bucket_path;
 use crate::client::percent;
 use crate::failure::{Failure, Intent};
@@ -52,8 +52,7 @@ pub struct ExportArgs {
     /// Where to write a table's schema and the check of its items [default: NAME.table.json beside the file of -o]
     #[arg(long, value_name = "FILE", conflicts_with = "all", value_parser = home::parser())]
     pub table: Option<PathBuf>,
-    /// Export every table and every bucket but those for etcd, each into a file of its name in this directory, and
-    /// their settings
+    /// Export every table and every bucket, each into a file of its name in this directory, and their settings
     #[arg(long, value_name = "DIR", value_parser = home::parser())]
     pub all: Option<PathBuf>,
     /// Replicas to read of each record. Only `quorum` reads strictly, and fewer may miss writes and deletions; a
@@ -123,6 +122,11 @@ pub fn run(args: &ExportArgs, session: &mut Session) -> Result<(), Failure> {
             missing.push((bucket, why));
             continue;
         }
+        let is_etcd = match &directory {
+            Some(directory) => directory.settings.is_etcd(&bucket),
+            None => (session.read::<BucketView>(&bucket_path(&bucket))).is_ok_and(|it| it.api == Some(BucketApi::Etcd)),
+        };
+        let file_of = if is_etcd { etcd::file_of } else { file_of };
         let path = args
             .all
             .as_ref()
@@ -137,16 +141,18 @@ pub fn run(args: &ExportArgs, session: &mut Session) -> Result<(), Failure> {
             Some(directory) => directory.settings.tables.get(&bucket).map(String::as_str),
             None => dynamodb::named_by(&bucket),
         };
+        let count = |items| {
+            progress.add(items, 0);
+            // This fails if a signal has come, which ends the export.
+            formatters.discard()
+        };
         let written = match table {
             Some(table) => {
                 let beside = if output.path().is_some() { path } else { None };
                 let schema = args.table.clone().or(beside.as_deref().map(tables::schema_beside));
-                tables::export::write(table, output, schema, session, |items| {
-                    progress.add(items, 0);
-                    // This fails if a signal has come, which ends the export.
-                    formatters.discard()
-                })
+                tables::export::write(table, output, schema, session, count)
             }
+            None if is_etcd => etcd::write(&bucket, output, session, count),
             None => write_bucket(&bucket, args, output, session, &mut formatters, &mut progress),
         };
         match written {
@@ -219,7 +225,7 @@ struct Directory<'a> {
     /// Why DynamoDB's tables could not be listed. The name of the bucket that holds them all then stands for them in
     /// the lists, and never gets a file.
     unlisted: Option<Failure>,
-    /// The buckets that serve etcd's API.
+    /// The etcd buckets that nodes of release 0.4.0 can't export.
     left_out: Vec<String>,
 }
 
@@ -232,11 +238,12 @@ impl<'a> Directory<'a> {
                  which bucket is which Redis database",
             );
         }
-        let left_out = settings.remove_etcd_buckets();
+        let left_out = settings.remove_etcd_buckets(|bucket| etcd::is_exportable(bucket, session));
         if !session.json {
             for bucket in left_out.iter() {
                 note(&format!(
-                    "note: bucket '{bucket}' serves etcd's API, and is no part of this backup; `torc backup` saves it"
+                    "note: bucket '{bucket}' serves etcd's API, and is no part of this backup until all nodes are \
+                     upgraded; `torc backup` saves it"
                 ));
             }
         }

@@ -137,6 +137,7 @@ pub fn run(args: &ImportArgs, session: &mut Session) -> Result<(), Failure> {
     let Sources {
         buckets: sources,
         tables: of_tables,
+        etcd: mut of_etcd,
     } = match &args.all {
         Some(dir) => sources::of_directory(dir, &mut doubts, session)?,
         None if schema.is_some() || dynamodb::named_by(bucket).is_some() => {
@@ -146,16 +147,16 @@ pub fn run(args: &ImportArgs, session: &mut Session) -> Result<(), Failure> {
                 ..Sources::default()
             }
         }
-        None => Sources {
-            buckets: vec![sources::of_file(bucket, file, &mut doubts, session)?],
-            ..Sources::default()
-        },
+        None => sources::of_file(bucket, file, &mut doubts, session)?,
     };
     doubts.tell();
+    let wanted = of_etcd.iter_mut().map(|source| source.is_wanted(session));
+    let wanted = wanted.collect::<Result<Vec<bool>, _>>()?;
     for source in &of_tables {
         tables::import::create(source, session)?;
     }
-    let items = of_tables.iter().map(|source| Some(source.records));
+    let keys = of_etcd.iter().map(|source| source.snapshot.keys);
+    let items = of_tables.iter().map(|source| source.records).chain(keys).map(Some);
     let mut import = Import {
         pool: WorkerPool::with_workers(CONNECTIONS, session, merge_all)?,
         progress: ProgressMeter::new("merged", sources.iter().map(|source| source.records).chain(items).sum()),
@@ -176,10 +177,19 @@ pub fn run(args: &ImportArgs, session: &mut Session) -> Result<(), Failure> {
     }
     import.wait()?;
     tables::import::send(&of_tables, session, |merged| import.count(merged))?;
+    for (source, is_wanted) in of_etcd.iter_mut().zip(wanted) {
+        if is_wanted {
+            let added = &mut |is_added| import.count(Some(Merged::of_one(is_added)));
+            (source.snapshot).copy(&source.bucket, false, session, added, std::convert::identity)?;
+        } else {
+            let skipped = source.snapshot.keys;
+            import.count(Some(Merged { records: 0, skipped }));
+        }
+    }
     import.doubts.tell();
     let records = import.progress.finish(session.json);
     if sources.is_empty() && !session.json {
-        if import.skipped > 0 {
+        if import.skipped > 0 && of_etcd.is_empty() {
             note(&format!(
                 "items skipped: {}; the table, or an earlier line, had their keys",
                 import.skipped

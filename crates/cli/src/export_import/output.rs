@@ -81,6 +81,16 @@ impl Output {
     }
 }
 
+impl Write for Output {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        Self::write(self, bytes).map(|()| bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
 /// The warning for a name that promises a format which the file will not have.
 pub fn misleading_name(path: &Path) -> Option<String> {
     has_foreign_ending(path).then(|| {

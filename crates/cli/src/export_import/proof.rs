@@ -29,6 +29,14 @@ struct Written {
     check: String,
 }
 
+impl Sum {
+    /// The sum of a snapshot of etcd, which has its own checksum.
+    pub fn of_snapshot(records: u64, checksum: &torc_etcd::snapshot::Checksum) -> Self {
+        let check = u64::from_be_bytes(*checksum.first_chunk().expect("it is longer"));
+        Self { records, check }
+    }
+}
+
 impl From<Sum> for Written {
     fn from(Sum { records, check }: Sum) -> Self {
         let check = format!("{check:016x}");

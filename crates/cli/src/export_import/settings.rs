@@ -96,10 +96,15 @@ impl Settings {
         output.finish()
     }
 
-    /// Takes the buckets out that serve etcd's API, which have no export, and returns their names.
-    pub fn remove_etcd_buckets(&mut self) -> Vec<String> {
-        let removed = self.buckets.extract_if(.., |bucket| bucket["api"] == "etcd");
+    /// Takes the etcd buckets out that fail a test, and returns their names.
+    pub fn remove_etcd_buckets(&mut self, mut stays: impl FnMut(&str) -> bool) -> Vec<String> {
+        let goes = |bucket: &mut Value| bucket["api"] == "etcd" && !stays(&shown(&bucket["name"]));
+        let removed = self.buckets.extract_if(.., goes);
         removed.map(|bucket| shown(&bucket["name"])).collect()
+    }
+
+    pub fn is_etcd(&self, name: &str) -> bool {
+        self.bucket(name).is_some_and(|bucket| bucket["api"] == "etcd")
     }
 
     pub fn has_databases(&self) -> bool {

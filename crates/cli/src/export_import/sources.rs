@@ -15,8 +15,8 @@ use super::export::{INCOMPLETE, file_of};
 use super::lines::{Reader, not_whole, takes_all};
 use super::proof::Sum;
 use super::settings::{self, Settings};
-use super::tables;
 use super::tables::source::Source as TableSource;
+use super::{etcd, tables};
 use crate::failure::Failure;
 use crate::input::{gzip, open, unreadable};
 use crate::session::{Session, buckets, dynamodb};
@@ -27,6 +27,7 @@ use crate::terminal::note;
 pub struct Sources {
     pub buckets: Vec<Source>,
     pub tables: Vec<TableSource>,
+    pub etcd: Vec<etcd::Source>,
 }
 
 /// What to read into a bucket.
@@ -160,10 +161,17 @@ pub fn of_file(
     path: Option<&Path>,
     doubts: &mut Doubts,
     session: &mut Session,
-) -> Result<Source, Failure> {
+) -> Result<Sources, Failure> {
     buckets::refuse_upgrade_marker(bucket, session)?;
+    let now = Settings::of_cluster(session)?;
+    if now.is_etcd(bucket) {
+        return Ok(Sources {
+            etcd: vec![etcd::Source::open(bucket, path, None, doubts).map_err(before_anything)?],
+            ..Sources::default()
+        });
+    }
     let of_unused = || Bucket::database_in(bucket).map(|_| "consistent".to_owned());
-    let Some(kind) = Settings::of_cluster(session)?.kind_of(bucket).or_else(of_unused) else {
+    let Some(kind) = now.kind_of(bucket).or_else(of_unused) else {
         let advice = if Path::new(bucket).is_dir() {
             format!(
                 "for the directory of that name run `torc import --all {0}`, or if it is DynamoDB's export to S3, \
@@ -190,7 +198,10 @@ pub fn of_file(
         source.may_be_empty = settings.files.is_none() && settings.kind_of(&name).is_some();
     }
     source.check(doubts).map_err(before_anything)?;
-    Ok(source)
+    Ok(Sources {
+        buckets: vec![source],
+        ..Sources::default()
+    })
 }
 
 /// The files of a directory. Once they are found good, the buckets that are missing are created.
@@ -199,11 +210,9 @@ pub fn of_directory(dir: &Path, doubts: &mut Doubts, session: &mut Session) -> R
     let now = Settings::of_cluster(session)?;
     let sources = checked(dir, then.as_ref(), &now, doubts, session).map_err(before_anything)?;
     let Some(then) = then else { return Ok(sources) };
-    for Source { bucket, .. } in sources
-        .buckets
-        .iter()
-        .filter(|source| now.kind_of(&source.bucket).is_none())
-    {
+    let of_etcd = sources.etcd.iter().map(|source| &source.bucket);
+    let buckets = sources.buckets.iter().map(|source| &source.bucket).chain(of_etcd);
+    for bucket in buckets.filter(|bucket| now.kind_of(bucket).is_none()) {
         then.create(bucket, session)?;
         note(&format!("bucket '{bucket}' is created"));
     }
@@ -254,7 +263,8 @@ fn checked(
             file_of(dir, UPGRADE_MARKER).display()
         ));
     }
-    if buckets.is_empty() {
+    let etcd = snapshots_in(dir, then, now, doubts)?;
+    if buckets.is_empty() && etcd.is_empty() {
         let text = format!(
             "{} holds no file of a bucket; `torc export --all` writes them, and `torc import ddb.NAME DIR` reads \
              DynamoDB's export to S3",
@@ -295,7 +305,41 @@ fn checked(
     Ok(Sources {
         buckets: sources,
         tables,
+        etcd,
     })
+}
+
+/// Checks the files of the etcd buckets that the settings name.
+fn snapshots_in(
+    dir: &Path,
+    then: Option<&Settings>,
+    now: &Settings,
+    doubts: &mut Doubts,
+) -> Result<Vec<etcd::Source>, Failure> {
+    let mut sources = Vec::new();
+    let Some(then) = then else { return Ok(sources) };
+    for bucket in then
+        .names()
+        .filter(|bucket| then.is_etcd(bucket) && Bucket::is_name(bucket))
+    {
+        let file = gzip::found(etcd::file_of(dir, &bucket));
+        let listed = then.files.as_ref().and_then(|files| files.get(&bucket).copied());
+        if !file.exists() {
+            doubts.found_gap(format!("{} is missing", file.display()))?;
+            continue;
+        } else if listed.is_none() {
+            doubts.found_gap(format!("the export did not end well: {} is older", file.display()))?;
+        }
+        if now.kind_of(&bucket).is_some() && !now.is_etcd(&bucket) {
+            let text = format!(
+                "bucket '{bucket}' serves etcd's API in the backup, and not here; drop it, or move its file away and \
+                 give --partial"
+            );
+            return Err(Failure::local("bad_request", text));
+        }
+        sources.push(etcd::Source::open(&bucket, Some(&file), listed, doubts)?);
+    }
+    Ok(sources)
 }
 
 /// False also if the node does not tell: it runs 0.4.0, or the user lacks the grant `monitor`.
@@ -305,7 +349,7 @@ fn is_upgrade_final(session: &mut Session) -> Result<bool, Failure> {
 }
 
 fn find_missing(dir: &Path, then: &Settings, buckets: &[String], doubts: &mut Doubts) -> Result<(), Failure> {
-    for bucket in then.names() {
+    for bucket in then.names().filter(|bucket| !then.is_etcd(bucket)) {
         let file = file_of(dir, &bucket).display().to_string();
         match (&then.files, buckets.contains(&bucket)) {
             _ if bucket == TABLES_BUCKET => doubts.found_gap("the export could not list DynamoDB's tables".into())?,

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use flate2::bufread::MultiGzDecoder;
 
 /// The first bytes of every member: RFC 1952, section 2.3.1.
-const MAGIC: [u8; 2] = [0x1f, 0x8b];
+pub(super) const MAGIC: [u8; 2] = [0x1f, 0x8b];
 
 /// The content of `source`: all its members, one after the other, or itself if it is not compressed. A stream that is
 /// cut short fails with [`ErrorKind::UnexpectedEof`], and a damaged one with [`ErrorKind::InvalidData`].

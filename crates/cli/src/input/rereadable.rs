@@ -57,6 +57,28 @@ impl Rereadable {
         gzip::unpacked(pass)
     }
 
+    /// The content as a file, for reads in any order. It is a temporary copy unless the input is such a file.
+    pub fn plain_file(&self) -> Result<File, Failure> {
+        let failed = |error| self.explain(unreadable(&self.name, &error));
+        let mut first = Vec::new();
+        let offset = self.start;
+        Pass { input: self, offset }
+            .take(2)
+            .read_to_end(&mut first)
+            .map_err(failed)?;
+        if self.start == 0 && first != gzip::MAGIC {
+            let offset = self.file.metadata().map_err(failed)?.len();
+            io::copy(&mut Pass { input: self, offset }, &mut io::sink()).map_err(failed)?;
+            return self.file.try_clone().map_err(failed);
+        }
+        let mut copy = tempfile::tempfile().map_err(no_space)?;
+        match io::copy(&mut self.content(), &mut copy) {
+            Ok(_) => Ok(copy),
+            Err(error) if error.kind() == io::ErrorKind::StorageFull => Err(no_space(error)),
+            Err(error) => Err(failed(error)),
+        }
+    }
+
     /// A failure to read the content, or its real cause if that is the temporary file.
     pub fn explain(&self, failure: Failure) -> Failure {
         (self.unwritable.get()).map_or(failure, |why| no_space(io::Error::other(why.clone())))

@@ -31,9 +31,9 @@ use crate::input::{gzip, unreadable};
 use crate::session::workers::WorkerPool;
 use crate::session::{Session, buckets, namesakes};
 use crate::terminal::progress::ProgressMeter;
-use crate::terminal::{note, print_line};
+use crate::terminal::{note, print_line, quoted};
 use duplicates::{Choice, Duplicates, Found};
-use rows::{Flaw, Layout, Notes, Row, Rows, Shape, Value, quoted};
+use rows::{Flaw, Layout, Notes, Row, Rows, Shape, Value};
 
 /// The most rows and bytes that one connection sends at a time. A client's request may have to wait for so many rows,
 /// and a batch stays below its size limit even if every byte of its keys is percent-encoded.
@@ -48,8 +48,8 @@ pub struct LoadArgs {
     /// The bucket. Without one, each database of a Redis goes into the database of its number
     #[arg(required_unless_present = "from")]
     bucket: Option<OsString>,
-    /// CSV or TSV with a header, JSON lines, a JSON array of objects, or Redis's RDB file or append-only folder, also
-    /// in gzip; `-` is standard input
+    /// CSV or TSV with a header, JSON lines, a JSON array of objects, Redis's RDB file or append-only folder, or a
+    /// snapshot of etcd, also in gzip; `-` is standard input
     #[arg(value_parser = home::parser(), conflicts_with = "from")]
     file: Option<PathBuf>,
     #[command(flatten)]
@@ -191,6 +191,7 @@ struct Input<'a> {
 enum Opened<'a> {
     Rows(Input<'a>),
     Redis(redis::Saved),
+    Etcd(Rereadable),
 }
 
 /// Runs `torc load` for rows, Redis's files, a running Redis or an etcd, as the arguments say.
@@ -212,16 +213,18 @@ pub fn run(args: &LoadArgs, session: &mut Session) -> Result<(), Failure> {
         Err(failure) if bucket.is_none() => return Err(Failure { code: USAGE, ..failure }),
         input => input.map_err(before_anything)?,
     };
+    let is_of_etcd = matches!(input, Some(Opened::Etcd(_))) || args.redis.from.as_deref().is_some_and(etcd::is_named);
     match input {
         Some(Opened::Rows(_)) if args.redis.is_given() => Err(misused(
             "--database, --redis-addr and --keep-going are for data from Redis, and the file is no RDB file",
         )),
         Some(Opened::Rows(input)) => load_rows(&bucket.ok_or_else(needs_bucket)?, &input, session),
-        None if args.redis.from.as_deref().is_some_and(etcd::is_named) => match bucket {
-            _ if args.shapes_rows() || args.redis.is_given() || args.redis.needs_server() => Err(misused(
-                "an etcd is copied as it is at one revision; leave out the options for rows and for Redis",
-            )),
-            Some(bucket) => etcd::load(args, &bucket, session),
+        _ if is_of_etcd && (args.shapes_rows() || args.redis.is_given() || args.redis.needs_server()) => Err(misused(
+            "an etcd is copied as it is at one revision; leave out the options for rows and for Redis",
+        )),
+        Some(Opened::Etcd(file)) => etcd::load_snapshot(&file, args, &bucket.ok_or_else(needs_bucket)?, session),
+        None if is_of_etcd => match bucket {
+            Some(bucket) => etcd::load_from_server(args, &bucket, session),
             None => Err(misused(
                 "name the bucket that takes the copy: torc load BUCKET --from URL",
             )),
@@ -363,7 +366,9 @@ impl<'a> Opened<'a> {
         let mut start = Vec::new();
         let read = file.content().take(text::MAGIC_BYTES).read_to_end(&mut start);
         read.map_err(|error| file.explain(unreadable(&file.name, &error)))?;
-        if let Some(form) = text::other_form(&start) {
+        if torc_etcd::snapshot::is_start(&start) {
+            return Ok(Self::Etcd(file));
+        } else if let Some(form) = text::other_form(&start) {
             return Err(Failure::local("bad_line", format!("{}: {form}", file.name)));
         }
         if redis::Saved::is_start(&start) {

@@ -51,3 +51,12 @@ pub fn shown(value: &Value) -> String {
         other => one_line(other.to_string()),
     }
 }
+
+/// The user's text in a message.
+pub fn quoted(text: &str) -> String {
+    const CHARACTERS_MAX: usize = 60;
+    match text.char_indices().nth(CHARACTERS_MAX) {
+        Some((end, _)) => format!("'{}…'", &text[..end]),
+        None => format!("'{text}'"),
+    }
+}

@@ -191,6 +191,7 @@ function settings(bucket) {
     ["Pipeline order", bucket.mode === "consistent" && (bucket.pipeline_order ?? "connection")],
     ["Time to live", !isTable(bucket) && (ttl === null ? "none" : duration(ttl))],
     ["Time to live for", bucket.mode === "available" && ttl !== null && (bucket.ttl_for ?? "values")],
+    ["History", bucket.history !== undefined && duration(bucket.history)],
     ["Longest value", size(bucket.value_bytes_max)],
     ["Redis", databasesOf(bucket.name) || false],
   ];

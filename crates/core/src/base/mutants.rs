@@ -91,6 +91,10 @@ torc_txn::planted_bugs! {
     TurnsIgnoreCost: Scenario("neighbours::a_table_has_costly_jobs"),
     /// A bucket waits for a slot although another holds them all, and queues for more.
     NoSlotsBeside: Scenario("neighbours::a_bucket_floods_a_node"),
+    /// The renewal of a lease waits for its timeout at a node that has lost its leader.
+    CutOffNodeHoldsCalls: Scenario("etcd::a_follower_is_cut_off"),
+    /// A serializable read of an etcd bucket fails at a node that has long had no leader.
+    EtcdReadsNeedLeader: Scenario("etcd::a_follower_is_cut_off"),
     /// All long writes of a bucket begin at once.
     WriteWindowUnbounded: Scenario("neighbours::a_bucket_writes_long_values"),
     /// A read passes a write that waits for room in its bucket's window.

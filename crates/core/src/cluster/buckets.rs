@@ -141,6 +141,14 @@ pub enum Flaw {
          force; upgrade all nodes, and end a hold with `torc cluster upgrade finalize`"
     )]
     QuotaNotUpgraded,
+    /// Release 0.4.0 could not read the setting.
+    #[error(
+        "'history' needs release 0.5.0 in force; upgrade all nodes, and end a hold with `torc cluster upgrade finalize`"
+    )]
+    HistoryNotUpgraded,
+    /// A bucket without etcd's API was to get a time of history.
+    #[error("only a bucket with the 'api' etcd has a 'history'; leave it out")]
+    OnlyEtcd,
     /// There would be more than [`TABLE_QUOTAS_MAX`] tables with a quota.
     #[error("{TABLE_QUOTAS_MAX} tables can have a quota; set both limits of another to 0")]
     TooManyTableQuotas,
@@ -161,6 +169,7 @@ fn check(bucket: &Bucket, wanted: &Wanted) -> Result<(), Flaw> {
     }
     for (name, value, max) in [
         ("ttl", bucket.ttl_seconds.unwrap_or(1), TTL_SECONDS_MAX),
+        ("history", bucket.history_seconds.unwrap_or(1), TTL_SECONDS_MAX),
         (
             "value_bytes_max",
             bucket.value_bytes_max.into(),
@@ -175,6 +184,8 @@ fn check(bucket: &Bucket, wanted: &Wanted) -> Result<(), Flaw> {
     }
     if bucket.api == Api::Etcd {
         check_etcd(bucket)?;
+    } else if bucket.history_seconds.is_some() {
+        return Err(Flaw::OnlyEtcd);
     }
     if bucket.groups > 0 && bucket.mode != Mode::Consistent {
         return Err(Flaw::OnlyWhole);
@@ -357,6 +368,9 @@ impl Cluster {
         }
         if bucket.ttl_for == TtlFor::All && !self.has_feature(features::RELEASE_0_5) {
             return Err(Flaw::TtlForNotUpgraded);
+        }
+        if bucket.history_seconds.is_some() && !self.has_feature(features::RELEASE_0_5) {
+            return Err(Flaw::HistoryNotUpgraded);
         }
         if bucket.has_new_quota() && !self.has_feature(features::RELEASE_0_5) {
             return Err(Flaw::QuotaNotUpgraded);

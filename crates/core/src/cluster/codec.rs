@@ -39,6 +39,8 @@ const OF_ETCD: u64 = 1 << 36;
 const TTL_FOR_ALL: u64 = 1 << 37;
 /// Added to the id of a bucket with a quota of requests, or with quotas of tables. Both follow the groups.
 const WITH_QUOTAS: u64 = 1 << 38;
+/// Added to the id of a bucket with `history_seconds`, which follow the quotas.
+const WITH_HISTORY: u64 = 1 << 39;
 /// A member's flag: it was removed. The flags share the byte that every release has for `is_gone`.
 const GONE: u8 = 1;
 /// A member's flag: the name of its machine follows.
@@ -108,6 +110,7 @@ impl Packed for Bucket {
         let is_restored = self.restore != 0 || self.is_hidden;
         let has_quotas = self.requests_max > 0 || !self.table_quotas.is_empty();
         let flags = WITH_QUOTAS * u64::from(has_quotas)
+            + WITH_HISTORY * u64::from(self.history_seconds.is_some())
             + WITH_SIZE * u64::from(has_size)
             + RESTORED * u64::from(is_restored)
             + SPLIT * u64::from(self.groups > 0)
@@ -132,12 +135,23 @@ impl Packed for Bucket {
             self.requests_max.pack(out);
             self.table_quotas.pack(out);
         }
+        if let Some(seconds) = self.history_seconds {
+            seconds.pack(out);
+        }
     }
 
     fn unpack(from: &mut Cursor<'_>) -> Result<Self, Malformed> {
         let first = u64::unpack(from)?;
         let id = BucketId(
-            (first & !(WITH_SIZE | RESTORED | SPLIT | ORDERED_BY_KEY | OF_ETCD | TTL_FOR_ALL | WITH_QUOTAS))
+            (first
+                & !(WITH_SIZE
+                    | RESTORED
+                    | SPLIT
+                    | ORDERED_BY_KEY
+                    | OF_ETCD
+                    | TTL_FOR_ALL
+                    | WITH_QUOTAS
+                    | WITH_HISTORY))
                 .try_into()
                 .map_err(|_| Malformed)?,
         );
@@ -162,6 +176,10 @@ impl Packed for Bucket {
             0 => Default::default(),
             _ => Packed::unpack(from)?,
         };
+        let history_seconds = match first & WITH_HISTORY {
+            0 => None,
+            _ => Some(Packed::unpack(from)?),
+        };
         let pipeline_order = match first & ORDERED_BY_KEY {
             0 => PipelineOrder::Connection,
             _ => PipelineOrder::Key,
@@ -183,6 +201,7 @@ impl Packed for Bucket {
             storage,
             ttl_seconds,
             ttl_for,
+            history_seconds,
             value_bytes_max,
             siblings_max,
             size,
@@ -388,6 +407,21 @@ mod tests {
             ..Bucket::consistent(BucketId(5), "c")
         };
         let bytes = b"\x01\x85\x80\x80\x80\x80\x04\x01c\x02\x03\x06quorum\x06quorum\x02\x01\x01\x00\x80\x80\x40\x64";
+        assert_eq!(
+            (&to_bytes(1, &bucket)[..], from_bytes(1, bytes)),
+            (&bytes[..], Some(bucket))
+        );
+    }
+
+    #[test]
+    fn a_time_of_history_has_these_bytes_for_ever() {
+        let bucket = Bucket {
+            api: Api::Etcd,
+            history_seconds: Some(60),
+            ..Bucket::consistent(BucketId(5), "c")
+        };
+        let bytes =
+            b"\x01\x85\x80\x80\x80\x80\x12\x01c\x02\x03\x06quorum\x06quorum\x02\x01\x01\x00\x80\x80\x40\x64\x3c";
         assert_eq!(
             (&to_bytes(1, &bucket)[..], from_bytes(1, bytes)),
             (&bytes[..], Some(bucket))

@@ -16,6 +16,7 @@ use crate::base::id::{BucketId, NodeId, RequestId};
 use crate::base::limits::{CALLS_MAX, WAITERS_MAX};
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
+use crate::model::command::LeaderWait;
 use crate::model::outcome::{Answered, Cause, Certainty, Failure, Outcome};
 use crate::protocol::consistent::{Answer, CallRequest};
 use crate::protocol::effect::Effect;
@@ -35,6 +36,11 @@ pub(crate) const SILENT_MS: u64 = RETRY_MS_MAX + RETRY_MS;
 /// blocked job that the calling node has forgotten.
 pub(crate) const WAIT_MS_MAX: u64 = 10_000;
 
+/// A call that was never sent ends once the node has known no leader for so many milliseconds, and reaches no majority.
+const HOPELESS_MS: u64 = 3_000;
+/// The moment of [`LeaderWait`]: long enough to ask who leads.
+const BRIEF_WAIT_MS: u64 = 300;
+
 /// A leader of a group. Later leaders compare greater.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) struct Leader {
@@ -42,6 +48,14 @@ pub(crate) struct Leader {
     pub era: u64,
     pub term: u64,
     pub node: NodeId,
+}
+
+/// For how long a node has known no leader of a group.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Leaderless {
+    pub ms: u64,
+    /// The node reaches no majority of the voters.
+    pub is_cut_off: bool,
 }
 
 /// A request to run a job. In a split bucket it may take several calls.
@@ -60,6 +74,7 @@ pub(crate) struct Request {
     pub timeout_ms: u64,
     /// The client accepts a stale read from a follower.
     pub is_stale: bool,
+    pub leader_wait: LeaderWait,
 }
 
 #[derive(Debug)]
@@ -321,9 +336,9 @@ impl Calls {
         }
     }
 
-    /// Ends calls that have timed out and, if `is_hopeless`, those that were never sent. `reachable` says how many of
-    /// the group's replicas this node reaches. Returns true if some call must be resent.
-    pub(crate) fn check(&mut self, reachable: Answered, is_hopeless: bool, site: &mut Site) -> bool {
+    /// Ends calls that have timed out, or have waited long enough for a leader. `reachable` says how many of the
+    /// group's replicas this node reaches. Returns true if some call must be resent.
+    pub(crate) fn check(&mut self, reachable: Answered, leaderless: Leaderless, site: &mut Site) -> bool {
         let now = site.now.time;
         let mut is_late = false;
         let Answered { answered, n, .. } = reachable;
@@ -333,8 +348,7 @@ impl Calls {
             let Some(pending) = &mut self.lanes[lane as usize] else {
                 continue;
             };
-            // A write that was sent waits for its deadline, since a new leader may still know its outcome.
-            if now >= pending.deadline() || (is_hopeless && pending.certainty() == Certainty::NotApplied) {
+            if now >= pending.deadline() || pending.gives_up(leaderless) {
                 let cause = match (pending.certainty(), answered < needed) {
                     (Certainty::NotApplied, true) => Cause::NotEnoughReplicas { needed, answered, n },
                     (Certainty::NotApplied, false) => Cause::NotEnoughReplicas { needed, answered: 0, n },
@@ -432,6 +446,16 @@ impl Request {
 impl Pending {
     fn deadline(&self) -> Time {
         self.wait_ends.plus_ms(self.request.timeout_ms)
+    }
+
+    fn gives_up(&self, Leaderless { ms, is_cut_off }: Leaderless) -> bool {
+        match self.request.leader_wait {
+            _ if self.route == Route::Local => false,
+            LeaderWait::Brief if !active(Mutant::CutOffNodeHoldsCalls) => ms >= BRIEF_WAIT_MS,
+            LeaderWait::UnlessCutOff => is_cut_off && ms >= BRIEF_WAIT_MS,
+            // A write that was sent waits for its deadline, since a new leader may still know its outcome.
+            _ => is_cut_off && ms >= HOPELESS_MS && self.certainty() == Certainty::NotApplied,
+        }
     }
 
     fn certainty(&self) -> Certainty {

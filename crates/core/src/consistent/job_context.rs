@@ -69,6 +69,7 @@ pub(crate) fn bucket_context(bucket: BucketId, limits: JobLimits, site: &mut Sit
         value_bytes_max: bucket.value_bytes_max,
         limits,
         default_ttl_ms: bucket.ttl_seconds.map(|seconds| seconds * 1_000),
+        history_ms: bucket.history_seconds.map(|seconds| seconds * 1_000),
         is_full: full_disk::refuses_new_data(site),
         majority_has_room: true,
         may_wait: false,

@@ -175,6 +175,8 @@ pub struct Bucket {
     /// The default time to live, in seconds.
     pub ttl_seconds: Option<u64>,
     pub ttl_for: TtlFor,
+    /// For how many seconds an etcd bucket keeps its history, if not for the usual time.
+    pub history_seconds: Option<u64>,
     /// Longest value, in bytes.
     pub value_bytes_max: u32,
     /// Most siblings that a client put may leave.
@@ -277,6 +279,7 @@ impl Bucket {
             storage: StorageClass::Disk,
             ttl_seconds: None,
             ttl_for: TtlFor::Values,
+            history_seconds: None,
             value_bytes_max: VALUE_BYTES_MAX,
             siblings_max: SIBLINGS_MAX,
             size: Size::default(),

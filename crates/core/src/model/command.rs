@@ -53,8 +53,22 @@ pub struct Options {
     /// The request is a later part of a client's command, which no quota of requests may stop halfway. Only the
     /// client's own node knows this.
     pub is_continued: bool,
+    /// Only the client's own node knows this too.
+    pub leader_wait: LeaderWait,
     /// The timeout in milliseconds; the default if `None`.
     pub timeout_ms: Option<u32>,
+}
+
+/// How long a call to a consistent bucket waits while its node knows no leader.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum LeaderWait {
+    /// For some seconds, or until its timeout if it may have been applied.
+    #[default]
+    Usual,
+    /// Through an election, but only for a moment if the node reaches no majority. The client then tries another node.
+    UnlessCutOff,
+    /// Only for a moment.
+    Brief,
 }
 
 /// What the client wants done.

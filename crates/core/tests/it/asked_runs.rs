@@ -6,7 +6,7 @@ use bytes::Bytes;
 use torc_core::base::features;
 use torc_core::base::id::NodeId;
 use torc_core::base::time::Wall;
-use torc_core::model::command::{Command, Options, PutContext, UpdateKey};
+use torc_core::model::command::{Command, LeaderWait, Options, PutContext, UpdateKey};
 use torc_core::model::keyspace::Update;
 use torc_core::model::outcome::Outcome;
 use torc_core::model::quorum::QuorumSize;
@@ -451,6 +451,7 @@ pub const ALL: Options = Options {
     by_key: false,
     is_bulk: false,
     is_continued: false,
+    leader_wait: LeaderWait::Usual,
     timeout_ms: None,
 };
 

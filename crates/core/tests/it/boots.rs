@@ -1,6 +1,7 @@
 //! Node restarts: what its peers remember of a node decides what it may do.
 
 use torc_core::base::id::NodeId;
+use torc_core::model::command::LeaderWait;
 use torc_core::model::command::Options;
 use torc_core::model::outcome::Outcome;
 use torc_core::model::quorum::QuorumSize;
@@ -19,6 +20,7 @@ const W_ALL: Options = Options {
     by_key: false,
     is_bulk: false,
     is_continued: false,
+    leader_wait: LeaderWait::Usual,
     timeout_ms: None,
 };
 

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use torc_core::base::id::NodeId;
 use torc_core::base::time::{Hlc, Wall};
 use torc_core::model::causality::ClientContext;
-use torc_core::model::command::{Clear, Command, Options};
+use torc_core::model::command::{Clear, Command, LeaderWait, Options};
 use torc_core::model::outcome::{Certainty, Outcome};
 use torc_core::model::storage::BootState;
 
@@ -19,6 +19,7 @@ const STRICT: Options = Options {
     by_key: false,
     is_bulk: false,
     is_continued: false,
+    leader_wait: LeaderWait::Usual,
     timeout_ms: None,
 };
 

@@ -7,7 +7,7 @@ use torc_core::base::limits::SHARES_MAX;
 use torc_core::base::time::{Hlc, Wall};
 use torc_core::model::bucket::{Bucket, Conflict};
 use torc_core::model::causality::{LwwRecord, Record, Share, Shares, Timestamp, codec};
-use torc_core::model::command::{Clear, Command, Import, Options, UpdateKey, ViewKey};
+use torc_core::model::command::{Clear, Command, Import, LeaderWait, Options, UpdateKey, ViewKey};
 use torc_core::model::keyspace::{ExpireIf, KeyView, Position, Update, UpdateReply, Want};
 use torc_core::model::outcome::{Cause, Outcome};
 use torc_core::model::quorum::QuorumSize;
@@ -25,6 +25,7 @@ const EVERYWHERE: Options = Options {
     by_key: false,
     is_bulk: false,
     is_continued: false,
+    leader_wait: LeaderWait::Usual,
     timeout_ms: None,
 };
 

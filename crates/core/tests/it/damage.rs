@@ -7,7 +7,7 @@ mod last_write;
 use bytes::Bytes;
 use torc_core::base::id::{ClientRequestId, NodeId};
 use torc_core::model::causality::Value;
-use torc_core::model::command::{Clear, Command, Options, PutAction, Ttl, UpdateKey};
+use torc_core::model::command::{Clear, Command, LeaderWait, Options, PutAction, Ttl, UpdateKey};
 use torc_core::model::key::RecordKey;
 use torc_core::model::keyspace::{Update, UpdateReply};
 use torc_core::model::outcome::Outcome;
@@ -25,6 +25,7 @@ const R_ALL: Options = Options {
     by_key: false,
     is_bulk: false,
     is_continued: false,
+    leader_wait: LeaderWait::Usual,
     timeout_ms: None,
 };
 

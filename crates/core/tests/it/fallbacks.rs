@@ -3,7 +3,7 @@
 use torc_core::available::hinted_handoff::HintLimits;
 use torc_core::base::id::{BucketId, ClientRequestId, NodeId};
 use torc_core::model::causality::ClientContext;
-use torc_core::model::command::{Command, Options};
+use torc_core::model::command::{Command, LeaderWait, Options};
 use torc_core::model::outcome::{Cause, Certainty, Failure, Outcome, Written};
 use torc_core::model::quorum::QuorumSize;
 use torc_core::model::storage::{DiskSpace, StoreHealth};
@@ -21,6 +21,7 @@ const TWO: Options = Options {
     by_key: false,
     is_bulk: false,
     is_continued: false,
+    leader_wait: LeaderWait::Usual,
     timeout_ms: None,
 };
 

@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use torc_core::base::id::NodeId;
-use torc_core::model::command::{Command, Options, PutContext, UpdateKey};
+use torc_core::model::command::{Command, LeaderWait, Options, PutContext, UpdateKey};
 use torc_core::model::keyspace::{Update, UpdateReply};
 use torc_core::model::outcome::Outcome;
 use torc_core::model::quorum::QuorumSize;
@@ -18,6 +18,7 @@ const ALL: Options = Options {
     by_key: false,
     is_bulk: false,
     is_continued: false,
+    leader_wait: LeaderWait::Usual,
     timeout_ms: None,
 };
 

@@ -4,7 +4,7 @@ use torc_core::base::id::{BucketId, NodeId, PartitionId};
 use torc_core::cluster::ring::Wanted;
 use torc_core::cluster::{Command, Copies, PartId, PlacementId, Stage};
 use torc_core::model::bucket::{Bucket, Conflict};
-use torc_core::model::command::{self, List, Options, PutContext};
+use torc_core::model::command::{self, LeaderWait, List, Options, PutContext};
 use torc_core::model::outcome::{Cause, Certainty, Failure, Outcome};
 use torc_core::model::quorum::QuorumSize;
 use torc_core::model::storage::{DiskSpace, StoreHealth};
@@ -21,6 +21,7 @@ const STRICT: Options = Options {
     by_key: false,
     is_bulk: false,
     is_continued: false,
+    leader_wait: LeaderWait::Usual,
     timeout_ms: None,
 };
 

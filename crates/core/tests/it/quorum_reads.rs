@@ -1,7 +1,7 @@
 //! A quorum read asks the fewest replicas, of which those that agree with the coordinator send no records.
 
 use torc_core::base::id::{BucketId, NodeId, RequestId};
-use torc_core::model::command::{Clear, Command, Options, PutContext};
+use torc_core::model::command::{Clear, Command, LeaderWait, Options, PutContext};
 use torc_core::model::outcome::{Cause, Found, Outcome};
 use torc_core::model::quorum::QuorumSize;
 use torc_core::protocol::effect::Input;
@@ -21,6 +21,7 @@ const fn with(size: Option<QuorumSize>) -> Options {
         by_key: false,
         is_bulk: false,
         is_continued: false,
+        leader_wait: LeaderWait::Usual,
         timeout_ms: None,
     }
 }

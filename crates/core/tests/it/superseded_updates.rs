@@ -5,7 +5,7 @@ use bytes::Bytes;
 use torc_core::base::id::NodeId;
 use torc_core::base::time::{Hlc, Wall};
 use torc_core::model::causality::ClientContext;
-use torc_core::model::command::{Command, Options, UpdateKey};
+use torc_core::model::command::{Command, LeaderWait, Options, UpdateKey};
 use torc_core::model::keyspace::{Update, UpdateReply};
 use torc_core::model::outcome::Outcome;
 use torc_core::model::quorum::QuorumSize;
@@ -24,6 +24,7 @@ const ONE_AND_ALL: Options = Options {
     by_key: false,
     is_bulk: false,
     is_continued: false,
+    leader_wait: LeaderWait::Usual,
     timeout_ms: None,
 };
 

@@ -4,11 +4,16 @@
 mod browsing;
 mod call;
 mod checks;
+mod deleting;
+mod dumping;
+pub mod election;
 mod ranging;
 mod watches;
 
 pub use browsing::Page;
 pub use call::Call;
+pub use deleting::Deleting;
+pub use dumping::Dump;
 pub use ranging::{Ranging, RangingStep};
 pub use watches::delivery::Response;
 pub use watches::events::Encoding;

@@ -1,4 +1,7 @@
 //! A `Range` or a `RangeStream`: several short jobs, all at the revision that the first one has found.
+//!
+//! gRPC needs the length of a response first. So the rest of a long `Range` is *measured* by its key records, which
+//! have the lengths of the values. It is then read again, and sent in parts.
 
 use bytes::Bytes;
 use prost::Message;
@@ -23,6 +26,13 @@ pub struct Ranging {
     /// About how much memory `kvs` holds.
     held_bytes: usize,
     restarts_left: u32,
+    /// The rest is measured once `held_bytes` is above this.
+    long_bytes: usize,
+    /// While the rest is measured: what is left of it, and its bytes so far.
+    measuring: Option<(Scan, u64)>,
+    measured_bytes: Option<u64>,
+    /// A serializable range has failed where it is best read: at the leader, or at any replica.
+    has_switched: bool,
 }
 
 #[derive(Debug, PartialEq)]
@@ -43,8 +53,19 @@ impl Ranging {
             kvs: Vec::new(),
             held_bytes: 0,
             restarts_left: if request.revision <= 0 { RESTARTS_MAX } else { 0 },
+            long_bytes: usize::MAX,
+            measuring: None,
+            measured_bytes: None,
+            has_switched: false,
             request,
         })
+    }
+
+    /// Measures the response once it is longer than this, unless it needs sorting or filtering.
+    pub fn measure_above(&mut self, bytes: usize) {
+        if self.request.is_in_key_order() && !self.request.has_filters() {
+            self.long_bytes = bytes;
+        }
     }
 
     /// A range whose keys are [taken](Self::take_part) as they come. etcd streams only what needs no sorting.
@@ -61,18 +82,32 @@ impl Ranging {
     }
 
     pub fn call(&self) -> Call {
-        let request = &self.scan.request;
+        let scan = self.measuring.as_ref().map_or(&self.scan, |(scan, _)| scan);
+        let request = &scan.request;
         let first_key = if request.range_end.is_empty() {
             &request.key[..]
         } else {
             &[]
         };
-        // A later job might reach a replica that does not have the revision yet. A later page needs the leader's count.
-        let needs_leader = self.scan.is_continued || (request.limit > 0 && request.revision > 0);
         Call {
-            job: Kind::Scan.job(Access::Read, first_key, &self.scan.encode_to_vec()),
-            is_serializable: request.serializable && !needs_leader,
+            job: Kind::Scan.job(Access::Read, first_key, &scan.encode_to_vec()),
+            is_serializable: self.is_at_any_replica(),
         }
+    }
+
+    fn is_at_any_replica(&self) -> bool {
+        // Only the leader remembers how many keys follow a page.
+        let is_later_page = self.request.limit > 0 && self.request.revision > 0;
+        self.request.serializable && is_later_page == self.has_switched
+    }
+
+    /// True if a serializable range has lacked a leader, or has met a replica that is behind its first job's.
+    fn may_switch(&self, error: &Error) -> bool {
+        let is_misplaced = match self.is_at_any_replica() {
+            true => *error == Error::FUTURE_REVISION && self.scan.is_continued,
+            false => *error == Error::NO_LEADER,
+        };
+        self.request.serializable && is_misplaced && !self.has_switched
     }
 
     pub fn on_reply(&mut self, reply: Result<Reply>) -> Result<RangingStep> {
@@ -81,13 +116,25 @@ impl Ranging {
                 self.restarts_left -= 1;
                 self.scan = self.request.scan();
                 self.revision = None;
+                self.measuring = None;
                 self.take_kvs();
+                return Ok(RangingStep::Continue);
+            }
+            Err(error) if self.may_switch(&error) => {
+                self.has_switched = true;
                 return Ok(RangingStep::Continue);
             }
             reply => reply?,
         };
-        let Scanned { mut kvs, rest, count } = reply.decode()?;
+        let scanned: Scanned = reply.decode()?;
         let revision = *self.revision.get_or_insert(reply.revision);
+        if let Some((_, bytes)) = self.measuring.take() {
+            self.on_measured(scanned, bytes);
+            return Ok(RangingStep::Continue);
+        }
+        let Scanned {
+            mut kvs, rest, count, ..
+        } = scanned;
         self.held_bytes += memory_of(&kvs);
         self.kvs.append(&mut kvs);
         let Some(rest) = rest else {
@@ -104,7 +151,39 @@ impl Ranging {
             }
             self.held_bytes = memory_of(&self.kvs);
         }
+        if self.held_bytes > self.long_bytes && self.scan.wanted > 0 {
+            let is_measuring = true;
+            self.measuring = Some((
+                Scan {
+                    is_measuring,
+                    ..self.scan.clone()
+                },
+                0,
+            ));
+        }
         Ok(RangingStep::Continue)
+    }
+
+    fn on_measured(&mut self, scanned: Scanned, earlier_bytes: u64) {
+        let Some(bytes) = scanned.measured_bytes.map(|bytes| bytes.saturating_add(earlier_bytes)) else {
+            self.long_bytes = usize::MAX;
+            return;
+        };
+        if let Some(rest) = scanned.rest {
+            self.measuring = Some((rest, bytes));
+            return;
+        }
+        self.long_bytes = usize::MAX;
+        self.restarts_left = 0;
+        self.scan.total = Some(scanned.count);
+        let without_rest = self.request.response(self.kvs.clone(), scanned.count);
+        self.measured_bytes = Some(bytes.saturating_add(without_rest.encoded_len() as u64));
+    }
+
+    /// The revision of the response and its bytes beside the header, once it is measured. The driver may then
+    /// [take](Self::take_part) the parts as they come.
+    pub fn measured(&self) -> Option<(i64, u64)> {
+        self.revision.zip(self.measured_bytes)
     }
 
     /// Takes the keys that have come so far, if they are sure to begin the response. Its last keys are not taken:

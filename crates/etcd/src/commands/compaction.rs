@@ -6,6 +6,7 @@ use std::cell::Cell;
 use torc_txn::names::end_of;
 use torc_txn::{Range, SweepProgress, SweepResult, Tx};
 
+use crate::commands::event_cache::EventCache;
 use crate::commands::sweep::{Swept, Task};
 use crate::limits::HISTORY_MS;
 use crate::protocol::error::{Error, Result};
@@ -28,6 +29,8 @@ struct Term {
     target: Cell<Option<Target>>,
     /// No event above the floor is old before this time of the group.
     aging_due_ms: Cell<u64>,
+    /// The bucket's setting by which that time was found.
+    history_ms: Cell<u64>,
 }
 
 /// The revisions whose events the sweep removes next.
@@ -61,8 +64,13 @@ pub(crate) async fn sweep(tx: &Tx) -> SweepResult {
     let term = tx.memo::<Term>();
     let now_ms = tx.context().time_ms;
     let mut history = History::open(tx).await?;
-    if history.state.is_loading {
+    tx.memo::<EventCache>().drop_unused(now_ms);
+    if history.state.is_loading || history.state.is_deleting {
         return Ok(SweepProgress::Done);
+    }
+    let history_ms = tx.context().history_ms.unwrap_or(HISTORY_MS);
+    if term.history_ms.replace(history_ms) != history_ms {
+        term.aging_due_ms.set(0);
     }
     let mut swept = Swept::default();
     if tx.context().must_free_space() {
@@ -73,7 +81,7 @@ pub(crate) async fn sweep(tx: &Tx) -> SweepResult {
         history.state.revision += 1;
         history.state.floor = history.state.revision;
     } else if now_ms >= term.aging_due_ms.get() {
-        term.aging_due_ms.set(compact_old(&mut history).await);
+        term.aging_due_ms.set(compact_old(&mut history, history_ms).await);
     }
     match term.target.get() {
         Some(target) if now_ms >= target.due_ms => {
@@ -107,8 +115,8 @@ async fn has_events(history: &History<'_>) -> bool {
     !page.records.is_empty() || page.next.is_some()
 }
 
-/// Raises the floor over a page of events that are older than [`HISTORY_MS`]. Returns when to look again.
-async fn compact_old(history: &mut History<'_>) -> u64 {
+/// Raises the floor over a page of events that are older than `history_ms`. Returns when to look again.
+async fn compact_old(history: &mut History<'_>, history_ms: u64) -> u64 {
     let tx = history.tx;
     let state = &mut history.state;
     let now_ms = tx.context().time_ms;
@@ -117,7 +125,7 @@ async fn compact_old(history: &mut History<'_>) -> u64 {
     let page = tx.scan(range).await;
     let has_more = page.next.is_some() && !page.records.is_empty();
     for (name, record) in page.records {
-        let old_at_ms = EventRecord::decode(&record).map_or(0, |event| event.time_ms.saturating_add(HISTORY_MS));
+        let old_at_ms = EventRecord::decode(&record).map_or(0, |event| event.time_ms.saturating_add(history_ms));
         if old_at_ms > now_ms {
             return old_at_ms.max(now_ms + AGING_GAP_MS);
         }

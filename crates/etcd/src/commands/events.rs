@@ -1,9 +1,12 @@
 //! Reads a page of events for watches.
 
-use bytes::Bytes;
-use torc_txn::limits::{ITEM_BYTES, PAGE_RECORDS_MAX, PIPELINE_BYTES};
-use torc_txn::{Range, Tx};
+use std::rc::Rc;
 
+use bytes::Bytes;
+use torc_txn::Tx;
+use torc_txn::limits::{ITEM_BYTES, PIPELINE_BYTES};
+
+use crate::commands::event_cache::{EventCache, StoredEvents};
 use crate::job::{EventsPage, EventsRequest};
 use crate::mutants::{Mutant, active};
 use crate::protocol::error::Result;
@@ -38,24 +41,29 @@ pub(crate) async fn read(history: &History<'_>, request: &EventsRequest) -> Resu
     }
     let keys = KeyRange::new(&request.key, &request.range_end);
     let end = Position::first_of(last + 1);
-    let range = Range::forwards(names::event(from), names::event(end), PAGE_RECORDS_MAX);
-    let stored = tx.scan(range).await;
+    // The reader that watches share wants all keys, and reads each event once.
+    let cache = (keys != KeyRange::all()).then(|| tx.memo::<EventCache>());
     let mut next = from;
-    for (name, record) in stored.records {
-        let decoded = names::event_in(&name).zip(EventRecord::decode(&record));
-        let (position, record) = decoded.ok_or(torc_txn::Error::Damaged)?;
-        // A page that is full ends between two revisions, unless one alone overfills it.
-        if page.is_full(if position.index == 0 { 1 } else { 2 }) {
-            return Ok(page.before(position));
-        } else if keys.contains(&record.key) {
-            page.add(tx, position, record, request.prev_kv).await?;
+    let mut has_scanned = false;
+    while next < end && !has_scanned && !tx.should_yield() {
+        let cached = cache.as_ref().and_then(|cache| cache.get(next, tx.context().time_ms));
+        has_scanned = cached.is_none();
+        let stored = match (cached, &cache) {
+            (Some(stored), _) => stored,
+            (None, Some(cache)) => cache.fill(tx, next, end).await?,
+            (None, None) => Rc::new(StoredEvents::scan(tx, next, end).await?),
+        };
+        for (position, record) in stored.of(&keys, next) {
+            // A page that is full ends between two revisions, unless one alone overfills it.
+            if page.is_full(if position.index == 0 { 1 } else { 2 }) {
+                return Ok(page.before(*position));
+            }
+            page.add(tx, *position, record, request.prev_kv).await?;
         }
-        next = position.successor();
+        next = stored.end;
+        tx.work(1).await;
     }
-    Ok(page.before(match stored.next {
-        Some(name) => names::event_in(&name).unwrap_or(next),
-        None => end,
-    }))
+    Ok(page.before(next))
 }
 
 #[derive(Default)]
@@ -79,7 +87,7 @@ impl Page {
         }
     }
 
-    async fn add(&mut self, tx: &Tx, position: Position, record: EventRecord, wants_previous: bool) -> Result<()> {
+    async fn add(&mut self, tx: &Tx, position: Position, record: &EventRecord, wants_previous: bool) -> Result<()> {
         let prev_kv = match record.previous {
             Some(previous) if wants_previous => Some(self.version(tx, &record.key, previous).await?),
             _ => None,
@@ -87,7 +95,7 @@ impl Page {
         let (kind, kv) = if record.is_deletion {
             self.bytes += record.key.len() + ITEM_BYTES;
             let deleted = KeyValue {
-                key: record.key,
+                key: record.key.clone(),
                 mod_revision: position.revision,
                 ..KeyValue::default()
             };

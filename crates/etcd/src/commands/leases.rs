@@ -148,7 +148,14 @@ async fn delete_keys(history: &mut History<'_>, id: i64) -> Result<()> {
     Ok(())
 }
 
-pub(crate) async fn time_to_live(tx: &Tx, request: &LeaseTimeToLiveRequest) -> Result<LeaseTimeToLiveResponse> {
+pub(crate) async fn time_to_live(
+    history: &History<'_>,
+    request: &LeaseTimeToLiveRequest,
+) -> Result<LeaseTimeToLiveResponse> {
+    if request.keys && history.state.is_deleting {
+        return Err(Error::DELETING);
+    }
+    let tx = history.tx;
     let mut response = LeaseTimeToLiveResponse {
         id: request.id,
         ttl: -1,
@@ -181,7 +188,8 @@ pub(crate) async fn list(tx: &Tx) -> Result<LeaseLeasesResponse> {
 /// Revokes some of the leases that have ended, each in a revision of its own.
 pub(crate) async fn sweep(tx: &Tx) -> SweepResult {
     // No lease can be revoked without the bucket's state, so its failure is the whole task's.
-    if History::open(tx).await?.state.is_loading {
+    let state = History::open(tx).await?.state;
+    if state.is_loading {
         return Ok(SweepProgress::Done);
     }
     term_began_ms(tx);
@@ -193,7 +201,7 @@ pub(crate) async fn sweep(tx: &Tx) -> SweepResult {
     if lag_ms(&start).is_none() {
         return Ok(Swept::default().report(tx, Task::Leases));
     }
-    if !may_revoke {
+    if !may_revoke || state.is_deleting {
         return Ok(SweepProgress::Waiting);
     }
     let end = end_of(names::DEADLINES);

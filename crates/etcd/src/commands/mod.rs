@@ -2,6 +2,9 @@
 
 pub(crate) mod compaction;
 mod counts;
+pub(crate) mod deletion;
+pub(crate) mod dump;
+pub(crate) mod event_cache;
 pub(crate) mod events;
 pub(crate) mod leases;
 pub(crate) mod load;

@@ -2,7 +2,8 @@
 //! at the same revision. Only within a `Txn` must a range fit one job.
 
 use bytes::Bytes;
-use torc_txn::Range;
+use prost::Message;
+use prost::encoding::encoded_len_varint;
 use torc_txn::limits::{ITEM_BYTES, PAGE_RECORDS_MAX, PIPELINE_BYTES};
 
 use crate::commands::counts::Counts;
@@ -12,8 +13,8 @@ use crate::protocol::error::{Error, Result};
 use crate::protocol::keys::{KeyRange, successor};
 use crate::protocol::messages::kv::{RangeRequest, RangeResponse, ResponseHeader};
 use crate::storage::history::{Found, History};
+use crate::storage::key_pages::KeyPages;
 use crate::storage::leases::NO_LEASE;
-use crate::storage::names;
 use crate::storage::records::KeyRecord;
 use crate::storage::versions::read_values;
 
@@ -73,32 +74,46 @@ async fn read(history: &History<'_>, mut scan: Scan) -> Result<Scanned> {
     let Reading {
         mut scan, mut taken, ..
     } = reading;
-    if scan.request.needs_values() {
-        read_values(history.tx, &mut taken).await?;
-    } else {
+    if !scan.request.needs_values() {
         // etcd answers `keys_only` from its index, which has no leases.
         (taken.iter_mut()).for_each(|found| {
             found.value = None;
+            found.value_bytes = 0;
             found.metadata.lease = NO_LEASE;
         });
+    } else if !scan.is_measuring {
+        read_values(history.tx, &mut taken).await?;
     }
-    let kvs = taken.into_iter().map(Found::into_key_value).collect();
+    let measured_bytes = (scan.is_measuring).then(|| taken.drain(..).map(encoded_bytes).sum());
+    let mut scanned = Scanned {
+        kvs: taken.into_iter().map(Found::into_key_value).collect(),
+        measured_bytes,
+        ..Scanned::default()
+    };
     if let Some(next_key) = next_key {
         scan.request.key = next_key;
         scan.is_continued = true;
-        let rest = Some(scan);
-        let count = 0;
-        return Ok(Scanned { kvs, rest, count });
+        scanned.rest = Some(scan);
+        return Ok(scanned);
     }
-    let count = scan.total.unwrap_or(scan.counted);
-    let left = count.saturating_sub(scan.counted_before_next_page);
+    scanned.count = scan.total.unwrap_or(scan.counted);
+    let left = scanned.count.saturating_sub(scan.counted_before_next_page);
     if let Some(counts) = counts
+        && !scan.is_measuring
         && !scan.next_page.is_empty()
         && left > 0
     {
         counts.remember(scan.request.revision, &scan.next_page, &range.end, left);
     }
-    Ok(Scanned { kvs, rest: None, count })
+    Ok(scanned)
+}
+
+/// The bytes that a key takes in a `RangeResponse`.
+fn encoded_bytes(found: Found) -> u64 {
+    let field_bytes = |bytes: u64| 1 + encoded_len_varint(bytes) as u64 + bytes;
+    let value_bytes = found.value_bytes;
+    let without_value = Found { value: None, ..found }.into_key_value().encoded_len() as u64;
+    field_bytes(without_value + if value_bytes > 0 { field_bytes(value_bytes) } else { 0 })
 }
 
 /// One job's pass over the key records of a range.
@@ -121,31 +136,33 @@ impl Reading<'_> {
             }
             return Ok(None);
         }
-        let (start, end) = names::keys(range);
-        let mut rest = Range::forwards(start, end, PAGE_RECORDS_MAX);
-        while rest.start < rest.end && !self.is_done() {
-            if self.scan.total.is_some() && !self.scan.request.has_filters() {
-                // A few more than are wanted make up for tombstones.
-                rest.records_max = self.scan.wanted.saturating_add(16).min(PAGE_RECORDS_MAX.into()) as u32;
-            }
-            let page = self.history.tx.scan(rest.clone()).await;
-            // The store cuts a page short when it has skipped many tombstones, which is work that no job counts.
-            let is_short = page.records.len() < rest.records_max as usize;
-            for (name, record) in page.records {
+        let mut pages = KeyPages::new(range, self.scan.request.revision, self.history);
+        let mut records_max = 0;
+        while pages.next_key().is_some() && !self.is_done() {
+            records_max = self.next_page_records(records_max);
+            let page = pages.next(self.history, records_max).await;
+            for (key, record) in page.records {
                 if self.is_done() {
                     return Ok(None);
                 } else if self.taken_bytes >= PIPELINE_BYTES || self.old_versions >= OLD_VERSIONS_MAX {
-                    return Ok(Some(names::key_in(&name)));
+                    return Ok(Some(key));
                 }
-                let record = KeyRecord::decode(&record).ok_or(torc_txn::Error::Damaged)?;
-                self.visit(names::key_in(&name), record).await?;
+                self.visit(key, record.ok_or(torc_txn::Error::Damaged)?).await?;
             }
-            rest.advance(page.next);
-            if rest.start < rest.end && !self.is_done() && (is_short || self.history.tx.should_yield()) {
-                return Ok(Some(names::key_in(&rest.start)));
+            if !self.is_done() && (page.is_short || self.history.tx.should_yield()) {
+                return Ok(pages.next_key());
             }
         }
         Ok(None)
+    }
+
+    /// A range that needs no count asks for a few more keys than it wants, and for more if those were deleted.
+    fn next_page_records(&self, last: u32) -> u32 {
+        let wanted = match self.scan.total {
+            Some(_) if !self.scan.request.has_filters() => self.scan.wanted.saturating_add(16),
+            _ => u64::MAX,
+        };
+        wanted.max(2 * u64::from(last)).min(PAGE_RECORDS_MAX.into()) as u32
     }
 
     fn is_done(&self) -> bool {
@@ -174,7 +191,7 @@ impl Reading<'_> {
             scan.next_page = successor(&found.key);
             scan.counted_before_next_page = scan.counted;
         }
-        let value_bytes = if scan.request.needs_values() {
+        let value_bytes = if scan.request.needs_values() && !scan.is_measuring {
             found.value_bytes
         } else {
             0

@@ -89,7 +89,7 @@ async fn execute(
 /// of its value holds.
 async fn holds(history: &History<'_>, compare: &Compare) -> Result<bool> {
     let is_of_value = compare.target == compare_target::VALUE;
-    let mut keys = Existing::of(KeyRange::new(&compare.key, &compare.range_end));
+    let mut keys = Existing::of(KeyRange::new(&compare.key, &compare.range_end), history);
     let mut is_empty = true;
     while let Some((key, record)) = keys.next(history).await? {
         is_empty = false;

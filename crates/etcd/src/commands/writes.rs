@@ -1,15 +1,14 @@
 //! `Put` and `DeleteRange`, alone or within a `Txn`.
 
 use bytes::Bytes;
-use torc_txn::Walk;
-use torc_txn::limits::ITEM_BYTES;
+use torc_txn::limits::{ITEM_BYTES, PAGE_RECORDS_MAX};
 
 use crate::protocol::error::{Error, Result};
 use crate::protocol::keys::KeyRange;
 use crate::protocol::messages::kv::{DeleteRangeRequest, DeleteRangeResponse, PutRequest, PutResponse};
 use crate::storage::history::{Found, History, latest};
+use crate::storage::key_pages::KeyPages;
 use crate::storage::leases::{self, NO_LEASE};
-use crate::storage::names;
 use crate::storage::records::KeyRecord;
 use crate::storage::versions::read_values;
 
@@ -50,7 +49,7 @@ pub(crate) async fn delete_range(
     history: &mut History<'_>,
     request: &DeleteRangeRequest,
 ) -> Result<DeleteRangeResponse> {
-    let mut keys = Existing::of(KeyRange::new(&request.key, &request.range_end));
+    let mut keys = Existing::of(KeyRange::new(&request.key, &request.range_end), history);
     let mut deleted = 0;
     let mut previous = Vec::new();
     while let Some((key, record)) = keys.next(history).await? {
@@ -73,16 +72,24 @@ pub(crate) async fn delete_range(
 pub(crate) enum Existing {
     /// One key, until it has been read.
     Single(Option<Bytes>),
-    Range(Walk),
+    Range {
+        pages: KeyPages,
+        page: std::vec::IntoIter<(Bytes, Option<KeyRecord>)>,
+        /// Each page is twice as long as the one before.
+        records_max: u32,
+    },
 }
 
 impl Existing {
-    pub(crate) fn of(range: KeyRange) -> Self {
+    pub(crate) fn of(range: KeyRange, history: &History<'_>) -> Self {
         if range.is_single() {
             return Self::Single(Some(range.start));
         }
-        let (start, end) = names::keys(&range);
-        Self::Range(Walk::new(start, end, FIRST_PAGE_RECORDS))
+        Self::Range {
+            pages: KeyPages::new(&range, i64::MAX, history),
+            page: Vec::new().into_iter(),
+            records_max: FIRST_PAGE_RECORDS,
+        }
     }
 
     pub(crate) async fn next(&mut self, history: &History<'_>) -> Result<Option<(Bytes, KeyRecord)>> {
@@ -92,15 +99,19 @@ impl Existing {
                 Some(key) => Ok((history.key_record(&key).await?.filter(exists)).map(|record| (key, record))),
                 None => Ok(None),
             },
-            Self::Range(walk) => {
-                while let Some((name, record)) = walk.next(history.tx).await {
-                    let record = KeyRecord::decode(&record).ok_or(torc_txn::Error::Damaged)?;
-                    if exists(&record) {
-                        return Ok(Some((names::key_in(&name), record)));
-                    }
+            Self::Range {
+                pages,
+                page,
+                records_max,
+            } => loop {
+                if let Some((key, record)) = page.find(|(_, record)| record.as_ref().is_none_or(exists)) {
+                    return Ok(Some((key, record.ok_or(torc_txn::Error::Damaged)?)));
+                } else if pages.next_key().is_none() {
+                    return Ok(None);
                 }
-                Ok(None)
-            }
+                *page = pages.next(history, *records_max).await.records.into_iter();
+                *records_max = PAGE_RECORDS_MAX.min(2 * *records_max);
+            },
         }
     }
 }

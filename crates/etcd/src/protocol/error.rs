@@ -8,6 +8,7 @@ pub type Result<T> = std::result::Result<T, Error>;
 /// The gRPC status codes that Torc sends. The discriminants are gRPC's, and are stored in replies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Code {
+    Unknown = 2,
     InvalidArgument = 3,
     DeadlineExceeded = 4,
     NotFound = 5,
@@ -30,7 +31,8 @@ pub struct Error {
 }
 
 impl Code {
-    const ALL: [Self; 12] = [
+    const ALL: [Self; 13] = [
+        Self::Unknown,
         Self::InvalidArgument,
         Self::DeadlineExceeded,
         Self::NotFound,
@@ -57,7 +59,7 @@ impl Code {
             Self::PermissionDenied => 403,
             Self::NotFound => 404,
             Self::ResourceExhausted => 429,
-            Self::Internal | Self::DataLoss => 500,
+            Self::Unknown | Self::Internal | Self::DataLoss => 500,
             Self::Unimplemented => 501,
             Self::Unavailable => 503,
             Self::DeadlineExceeded => 504,
@@ -97,6 +99,12 @@ impl Error {
         Code::Unavailable,
         "the bucket has only a part of its keys: `torc load` is under way, or has broken off",
     );
+    /// The node sends such a request again by itself, for some time.
+    pub const DELETING: Self = Self::fixed(Code::Unavailable, "the bucket is deleting a large range; try again");
+    pub const LOCK_EXPIRED: Self = Self::fixed(Code::Unknown, "mutex: session is expired");
+    pub const NOT_ELECTED: Self = Self::fixed(Code::Unknown, "election: not leader");
+    pub const NOBODY_ELECTED: Self = Self::fixed(Code::Unknown, "election: no leader");
+    pub const NO_LEADER_KEY: Self = Self::fixed(Code::Unknown, r#""leader" field must be provided"#);
     pub const NO_USER: Self = Self::fixed(Code::InvalidArgument, "etcdserver: user name is empty");
     pub const WRONG_PASSWORD: Self = Self::fixed(
         Code::InvalidArgument,

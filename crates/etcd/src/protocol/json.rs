@@ -85,12 +85,17 @@ pub(crate) fn read<T: Json>(object: &Map<String, Value>, name: &str, names: &[&s
 
 fn integer<T: TryFrom<i128>>(value: &Value) -> Result<T> {
     let number = match value {
-        Value::Number(number) => number.as_i128(),
-        Value::String(text) => text.parse().ok(),
+        Value::Number(number) => number.as_i128().or_else(|| whole(number.as_f64()?)),
+        Value::String(text) => text.parse().ok().or_else(|| whole(text.parse().ok()?)),
         _ => None,
     };
     let number = number.and_then(|number| T::try_from(number).ok());
     number.ok_or_else(|| Error::invalid("expected an integer of 64 bits"))
+}
+
+/// A whole number that is written as `30.0` or `3e1`, unless it is so large that it may have been rounded.
+fn whole(number: f64) -> Option<i128> {
+    (number.fract() == 0.0 && number.abs() < (1_u64 << f64::MANTISSA_DIGITS) as f64).then_some(number as i128)
 }
 
 impl Json for i64 {

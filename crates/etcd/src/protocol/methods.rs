@@ -9,7 +9,10 @@ use crate::protocol::error::{Code, Error, Result};
 use crate::protocol::json::Json;
 use crate::protocol::messages::cluster::{
     AlarmRequest, AlarmResponse, AuthStatusResponse, AuthenticateRequest, AuthenticateResponse, EmptyRequest,
-    MemberListResponse, StatusResponse,
+    MemberListResponse, SnapshotResponse, StatusResponse,
+};
+use crate::protocol::messages::election::{
+    CampaignRequest, CampaignResponse, LeaderRequest, LeaderResponse, LockResponse, ProclaimRequest, UnlockRequest,
 };
 use crate::protocol::messages::kv::{
     CompactionRequest, DeleteRangeRequest, DeleteRangeResponse, HeaderResponse, PutRequest, PutResponse, RangeRequest,
@@ -23,8 +26,7 @@ use crate::protocol::messages::watch::{WatchRequest, WatchResponse};
 /// The release of etcd that Torc reports. Kubernetes asks for progress, and streams ranges, only from a recent one.
 pub const VERSION: &str = "3.7.0";
 
-/// What precedes every path in gRPC, and the prefixes of the gateway in the releases of etcd.
-const PACKAGE: &str = "/etcdserverpb.";
+/// The prefixes of the gateway in the releases of etcd.
 const GATEWAY_PREFIXES: [&str; 3] = ["/v3/", "/v3beta/", "/v3alpha/"];
 
 macro_rules! methods {
@@ -89,13 +91,22 @@ methods! {
     Defragment = "Maintenance", ["maintenance/defragment"], EmptyRequest => HeaderResponse;
     Authenticate = "Auth", ["auth/authenticate"], AuthenticateRequest => AuthenticateResponse;
     AuthStatus = "Auth", ["auth/status"], EmptyRequest => AuthStatusResponse;
+    Snapshot = "Maintenance", ["maintenance/snapshot"], EmptyRequest => SnapshotResponse;
+    Lock = "Lock", ["lock/lock"], CampaignRequest => LockResponse;
+    Unlock = "Lock", ["lock/unlock"], UnlockRequest => HeaderResponse;
+    Campaign = "Election", ["election/campaign"], CampaignRequest => CampaignResponse;
+    Proclaim = "Election", ["election/proclaim"], ProclaimRequest => HeaderResponse;
+    Leader = "Election", ["election/leader"], LeaderRequest => LeaderResponse;
+    Observe = "Election", ["election/observe"], LeaderRequest => LeaderResponse;
+    Resign = "Election", ["election/resign"], ProclaimRequest => HeaderResponse;
 }
 
 impl Method {
     /// The method at a path of gRPC, such as `/etcdserverpb.KV/Range`.
     pub fn of_grpc(path: &str) -> Result<Self> {
-        let named = path.strip_prefix(PACKAGE).and_then(|rest| rest.split_once('/'));
-        let is_named = |method: &&Self| named == Some((method.paths().0, method.name()));
+        let (package, rest) = path.split_once('.').unwrap_or_default();
+        let named = rest.split_once('/');
+        let is_named = |method: &&Self| named == Some((method.paths().0, method.name())) && package == method.package();
         (Self::ALL.iter().find(is_named).copied()).ok_or_else(|| unimplemented(path))
     }
 
@@ -110,7 +121,26 @@ impl Method {
     }
 
     pub fn grpc_path(self) -> String {
-        format!("{PACKAGE}{}/{}", self.paths().0, self.name())
+        format!("{}.{}/{}", self.package(), self.paths().0, self.name())
+    }
+
+    /// What precedes the service in its path of gRPC.
+    fn package(self) -> &'static str {
+        match self.paths().0 {
+            "Lock" => "/v3lockpb",
+            "Election" => "/v3electionpb",
+            _ => "/etcdserverpb",
+        }
+    }
+
+    /// True if a call has any number of responses.
+    pub fn has_stream(self) -> bool {
+        self.is_bidirectional() || matches!(self, Self::RangeStream | Self::Snapshot | Self::Observe)
+    }
+
+    /// True if a call may last for as long as its client likes.
+    pub fn is_lasting(self) -> bool {
+        self.is_bidirectional() || matches!(self, Self::Lock | Self::Campaign | Self::Observe)
     }
 
     /// True if a call has any number of requests and of responses.
@@ -123,14 +153,10 @@ impl Method {
 fn unimplemented(path: &str) -> Error {
     let path = path.to_ascii_lowercase();
     let has = |words: &[&str]| words.iter().any(|word| path.contains(word));
-    let instead = if has(&["snapshot"]) {
-        "; `torc backup` saves the bucket"
-    } else if has(&["member", "leader", "downgrade"]) {
+    let instead = if has(&["member", "leader", "downgrade"]) {
         "; `torc cluster` changes the members"
     } else if has(&["auth"]) {
         "; `torc user` manages users and their grants"
-    } else if has(&["lock", "election"]) {
-        "; the lock and election recipes of etcd's clients work"
     } else {
         ""
     };

@@ -7,6 +7,7 @@ use crate::limits::KEY_BYTES_MAX;
 use crate::mutants::{Mutant, active};
 use crate::protocol::error::{Error, Result};
 use crate::protocol::messages::kv::KeyValue;
+use crate::storage::gaps::Gaps;
 use crate::storage::leases::{self, NO_LEASE};
 use crate::storage::names::{self, Position};
 use crate::storage::records::{EventRecord, KeyRecord, Metadata, State, Version};
@@ -41,6 +42,8 @@ pub(crate) struct History<'a> {
     opened: State,
     /// How many changes the operation has made.
     changes: u32,
+    /// The position of the next change, if the operation is a step of a [deletion](Self::write_ahead_at).
+    ahead: Option<Position>,
 }
 
 impl<'a> History<'a> {
@@ -63,6 +66,7 @@ impl<'a> History<'a> {
             state,
             opened: state,
             changes: 0,
+            ahead: None,
         })
     }
 
@@ -81,6 +85,16 @@ impl<'a> History<'a> {
 
     pub(crate) fn is_at_size_limit(&self) -> bool {
         (1..=self.opened.bytes).contains(&self.tx.context().size.bytes_max)
+    }
+
+    /// The bucket's revision before the operation.
+    pub(crate) fn revision_before(&self) -> i64 {
+        self.opened.revision
+    }
+
+    /// Gives the operation's changes the positions from this one on, and leaves the bucket's revision as it is.
+    pub(crate) fn write_ahead_at(&mut self, position: Position) {
+        self.ahead = Some(position);
     }
 
     pub(crate) fn has_changes(&self) -> bool {
@@ -226,12 +240,15 @@ impl<'a> History<'a> {
 
     fn next_position(&mut self) -> Position {
         if self.changes == 0 {
-            self.state.revision += 1;
+            self.state.revision += i64::from(self.ahead.is_none());
             // The bucket's own revisions bound these, which is what lets `open` go on above all that were lost.
             self.tx.revision();
             self.tx.signal_own();
         }
         self.changes += 1;
+        if let Some(ahead) = &mut self.ahead {
+            return std::mem::replace(ahead, ahead.successor());
+        }
         Position {
             revision: self.state.revision,
             index: self.changes - 1,
@@ -255,7 +272,11 @@ impl<'a> History<'a> {
     fn store(&mut self, key: &[u8], record: KeyRecord, value: Bytes) {
         let metadata = record.metadata;
         self.state.bytes += (key.len() + value.len()) as u64;
-        self.tx.put(names::key(key), record.encode());
+        let name = names::key(key);
+        if !metadata.is_deleted() {
+            self.tx.memo::<Gaps>().split_at(&name);
+        }
+        self.tx.put(name, record.encode());
         (self.tx).put(
             names::version(key, record.position),
             Version { metadata, value }.encode(),

@@ -4,7 +4,7 @@
 //! state     S                                       lease     L  id u64
 //! key       K  key                                  deadline  D  time u64, id u64
 //! version   V  key, 0, revision u64, index u32      attached  A  id u64, key
-//! event     W  revision u64, index u32
+//! event     W  revision u64, index u32              deletion  X
 //! ```
 
 use bytes::Bytes;
@@ -17,6 +17,7 @@ const FRONT_BYTES: usize = 8;
 const POSITION_BYTES: usize = 12;
 
 pub(crate) const STATE: Name = Bytes::from_static(b"\0\x01S\0\0\0\0\0");
+pub(crate) const DELETION: Name = Bytes::from_static(b"\0\x01X\0\0\0\0\0");
 pub(crate) const KEYS: &[u8] = b"\0\x01K\0\0\0\0\0";
 const VERSIONS: &[u8] = b"\0\x01V\0\0\0\0\0";
 pub(crate) const EVENTS: &[u8] = b"\0\x01W\0\0\0\0\0";

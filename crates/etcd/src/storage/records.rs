@@ -2,12 +2,16 @@
 //! may end in bytes. The state begins with the version of the whole layout.
 
 use bytes::Bytes;
-use torc_txn::codec::{Reader, put_number};
+use torc_txn::codec::{Reader, put_bytes, put_number};
 
+use crate::protocol::keys::KeyRange;
 use crate::protocol::messages::kv::KeyValue;
 use crate::storage::names::Position;
 
 const LAYOUT: u64 = 1;
+/// The values of the state's last number, beside 0.
+const LOADING: u64 = 1;
+const DELETING: u64 = 2;
 
 /// The counters of the bucket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,6 +28,16 @@ pub(crate) struct State {
     pub bytes: u64,
     /// A copy of another store has begun, and is not whole yet.
     pub is_loading: bool,
+    /// A [`Deletion`] is under way. `revision` and `keys` don't show it yet.
+    pub is_deleting: bool,
+}
+
+/// What is left of a deletion that takes several jobs.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Deletion {
+    /// The position of its next change. The index is the number of keys that it has deleted.
+    pub next: Position,
+    pub keys: KeyRange,
 }
 
 /// What a key is, apart from its value.
@@ -110,14 +124,15 @@ impl State {
         keys: 0,
         bytes: 0,
         is_loading: false,
+        is_deleting: false,
     };
 
     pub(crate) fn encode(&self) -> Bytes {
         let [revision, floor, swept] = [self.revision, self.floor, self.swept.revision].map(|it| it as u64);
         let index = self.swept.index.into();
-        let is_loading = self.is_loading.into();
+        let work = LOADING * u64::from(self.is_loading) + DELETING * u64::from(self.is_deleting);
         row(
-            &[LAYOUT, revision, floor, swept, index, self.keys, self.bytes, is_loading],
+            &[LAYOUT, revision, floor, swept, index, self.keys, self.bytes, work],
             &[],
         )
     }
@@ -125,14 +140,36 @@ impl State {
     pub(crate) fn decode(record: &Bytes) -> Option<Self> {
         let reader = &mut Reader::new(record);
         reader.number().filter(|layout| *layout == LAYOUT)?;
-        Some(Self {
+        let mut state = Self {
             revision: counter(reader)?,
             floor: counter(reader)?,
             swept: position(reader)?,
             keys: reader.counter()?,
             bytes: reader.counter()?,
-            is_loading: reader.number()? != 0,
-        })
+            ..Self::EMPTY
+        };
+        let work = reader.number()?;
+        state.is_loading = work == LOADING;
+        state.is_deleting = work == DELETING;
+        Some(state)
+    }
+}
+
+impl Deletion {
+    pub(crate) fn encode(&self) -> Bytes {
+        let mut bounds = Vec::new();
+        put_bytes(&mut bounds, &self.keys.start);
+        bounds.extend_from_slice(&self.keys.end);
+        row(&[self.next.revision as u64, self.next.index.into()], &bounds)
+    }
+
+    pub(crate) fn decode(record: &Bytes) -> Option<Self> {
+        let reader = &mut Reader::new(record);
+        let next = position(reader)?;
+        let start = Bytes::copy_from_slice(reader.slice()?);
+        let end = reader.rest();
+        let keys = KeyRange { start, end };
+        Some(Self { next, keys })
     }
 }
 

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use torc_etcd::protocol::keys::{NO_END, end_of_prefix};
 use torc_etcd::protocol::messages::kv::{
     CompactionRequest, DeleteRangeRequest, DeleteRangeResponse, HeaderResponse, PutRequest, PutResponse, RangeRequest,
-    RangeResponse,
+    RangeResponse, RequestOp, TxnRequest, TxnResponse,
 };
 use torc_etcd::protocol::methods::Method;
 use torc_etcd::{InMemory, Result};
@@ -45,6 +45,8 @@ pub enum Damage {
 pub trait Requests {
     /// Returns the revision.
     fn put(&mut self, key: &str, value: &str) -> i64;
+    /// Puts so many keys, each the prefix and five digits, a thousand in a revision.
+    fn fill(&mut self, prefix: &str, keys: usize, value: &str);
     fn delete_prefix(&mut self, prefix: &str) -> Result<DeleteRangeResponse>;
     fn range(&mut self, request: &RangeRequest) -> Result<RangeResponse>;
     /// All keys with a prefix at a revision, as [`shown`].
@@ -65,6 +67,20 @@ impl Requests for InMemory {
     fn put(&mut self, key: &str, value: &str) -> i64 {
         let response: PutResponse = self.ask(Method::Put, &putting(key, value)).unwrap();
         response.header.unwrap().revision
+    }
+
+    fn fill(&mut self, prefix: &str, keys: usize, value: &str) {
+        let put = |number: &usize| RequestOp {
+            request_put: Some(putting(&format!("{prefix}{number:05}"), value).into()),
+            ..RequestOp::default()
+        };
+        for numbers in Vec::from_iter(0..keys).chunks(1_000) {
+            let txn = TxnRequest {
+                success: numbers.iter().map(put).collect(),
+                ..TxnRequest::default()
+            };
+            self.ask::<TxnResponse>(Method::Txn, &txn).unwrap();
+        }
     }
 
     fn delete_prefix(&mut self, prefix: &str) -> Result<DeleteRangeResponse> {

@@ -56,6 +56,17 @@ fn history_of_more_than_a_day_is_compacted_by_itself() {
 }
 
 #[test]
+fn a_shorter_time_of_history_holds_at_once() {
+    let mut bucket = InMemory::default();
+    let [old, _] = ["1", "2"].map(|value| bucket.put("k", value));
+    bucket.pass(120_000);
+    assert_eq!(bucket.at("k", old).unwrap(), "k=1");
+    bucket.0.context.history_ms = Some(60_000);
+    bucket.pass(1_000);
+    assert_eq!(bucket.at("k", old), Err(Error::COMPACTED));
+}
+
+#[test]
 fn history_goes_early_once_no_majority_has_room() {
     let mut bucket = InMemory::default();
     let [old, _] = ["1", "2"].map(|value| bucket.put("k", value));

@@ -45,8 +45,8 @@ fn a_wrong_field_and_a_method_that_is_not_served_are_named() {
     )
     .unwrap_err();
     assert_eq!(error.message, "success: request_put: key: expected a string in base64");
-    let error = Method::of_grpc("/etcdserverpb.Maintenance/Snapshot").unwrap_err();
-    assert!(error.code == Code::Unimplemented && error.message.contains("`torc backup`"));
+    let error = Method::of_grpc("/etcdserverpb.Cluster/MemberAdd").unwrap_err();
+    assert!(error.code == Code::Unimplemented && error.message.contains("`torc cluster`"));
 }
 
 #[test]
@@ -87,5 +87,20 @@ fn changed_bytes_of_real_requests_break_nothing() {
             changed[at] = byte;
             torc_etcd::fuzzing::feed(&changed);
         }
+    }
+}
+
+#[test]
+fn a_whole_number_may_have_a_fraction_or_an_exponent() {
+    let bucket = &mut InMemory::default();
+    let mut ttl = |number: &str| Ok(post(bucket, "/v3/lease/grant", &format!(r#"{{"TTL": {number}}}"#))?["TTL"].take());
+    for whole in ["30.0", "3e1", r#""30.0""#] {
+        assert_eq!(ttl(whole), Ok(json!("30")));
+    }
+    for other in ["30.5", "9007199254740993.0", r#""NaN""#, r#""inf""#] {
+        assert_eq!(
+            ttl(other).map_err(|error: Error| error.code),
+            Err(Code::InvalidArgument)
+        );
     }
 }

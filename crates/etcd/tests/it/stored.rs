@@ -5,6 +5,7 @@ use torc_etcd::protocol::messages::lease::{LeaseGrantRequest, LeaseResponse};
 use torc_etcd::protocol::methods::Method;
 
 use crate::bucket::Requests;
+use crate::deletions;
 use crate::leases::attach;
 
 #[test]
@@ -31,4 +32,15 @@ fn the_records_have_these_bytes_for_ever() {
         (b'W', b"\0\0\0\0\0\0\0\x04\0\0\0\0", b"\x09\0\0\0\0k"),
     ];
     assert_eq!(records, expected);
+}
+
+#[test]
+fn a_deletion_under_way_has_these_bytes_for_ever() {
+    let mut bucket = InMemory::default();
+    bucket.put("k1", "");
+    bucket.put("k2", "");
+    deletions::begin(&mut bucket, 1);
+    let record = |space: u8| &bucket.0.records[&[0, 1, space, 0, 0, 0, 0, 0][..]][..];
+    assert_eq!(record(b'S'), b"\x01\x03\0\0\0\x02\x06\x02");
+    assert_eq!(record(b'X'), b"\x04\x01\x02k2l");
 }

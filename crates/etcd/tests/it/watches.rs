@@ -234,3 +234,21 @@ fn the_events_at_the_floor_have_no_previous_values() {
         [false, true]
     );
 }
+
+#[test]
+fn watches_that_resume_share_the_scans_of_other_keys() {
+    let mut watched = Watched::new();
+    watched.bucket.fill("busy", 5_000, "");
+    let revisions = Vec::from_iter((0..100).map(|number| watched.bucket.put(&format!("quiet{number:03}"), "")));
+    watched.bucket.fill("busy", 5_000, "");
+    watched.follow();
+    for number in 0..100 {
+        watched.create(&from(&format!("quiet{number:03}"), 2 + number % 5));
+    }
+    let reads = watched.bucket.0.reads;
+    let mut seen = watched.revisions();
+    seen.sort_unstable();
+    assert_eq!(seen, revisions);
+    let reads = watched.bucket.0.reads - reads;
+    assert!(reads < 600, "{reads} reads");
+}

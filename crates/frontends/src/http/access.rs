@@ -84,9 +84,8 @@ pub fn admit(method: &Method, target: &str, rights: &Rights) -> Result<Admitted,
         (_, Need::Nothing) => Admitted::Probe,
         // Imports are not audited, because one import is a request for every few records.
         (Endpoint::ImportRecord | Endpoint::ImportRecords | Endpoint::LoadEtcd, _) => Admitted::Ordinary,
-        (Endpoint::ExportRecords | Endpoint::ExportRecord, _) | (_, Need::Manage(_) | Need::Admin | Need::Security) => {
-            Admitted::Audited
-        }
+        (Endpoint::ExportRecords | Endpoint::ExportRecord | Endpoint::DumpEtcd, _)
+        | (_, Need::Manage(_) | Need::Admin | Need::Security) => Admitted::Audited,
         _ => Admitted::Ordinary,
     })
 }
@@ -140,7 +139,7 @@ fn need<'a>(endpoint: Endpoint, bucket: &'a str, query: &str, rights: &Rights) -
         // An index has the grants of its table.
         E::ShowBucket => Need::Read(bucket.split_once('/').map_or(bucket, |(table, _)| table)),
         E::GetValue | E::ListSortKeys | E::ListKeys | E::Inspect | E::Watch => Need::Read(bucket),
-        E::ExportRecords | E::ExportRecord => Need::Read(bucket),
+        E::ExportRecords | E::ExportRecord | E::DumpEtcd => Need::Read(bucket),
         // Each command is checked too, as at the Redis port.
         E::Redis => Need::Read(bucket),
         E::PutValue | E::DeleteValue | E::AcquireLock | E::RenewLock | E::ReleaseLock => Need::Write(bucket),

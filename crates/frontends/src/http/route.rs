@@ -300,7 +300,9 @@ fn dispatch(
         },
         Endpoint::Redis => Route::Redis(RedisCommands::parse(&*request.bucket(bucket)?, body)?),
         Endpoint::DynamoDb => Route::DynamoDb(bucket.to_owned(), request.body.clone()),
-        Endpoint::LoadEtcd => return Err(consistent::is_no_etcd_bucket(&*request.bucket(bucket)?)),
+        Endpoint::LoadEtcd | Endpoint::DumpEtcd => {
+            return Err(consistent::is_no_etcd_bucket(&*request.bucket(bucket)?));
+        }
         Endpoint::Batch => Route::Command(batch::plan(&request)?),
         Endpoint::InspectContext => match query.context {
             Some(context) => Route::Node(NodeRequest::InspectContext(context)),

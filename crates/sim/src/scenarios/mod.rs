@@ -14,6 +14,7 @@ mod copies;
 mod counters;
 mod damage;
 mod data_centres;
+mod etcd;
 mod fences;
 mod field_counts;
 mod fixture;
@@ -216,6 +217,7 @@ const SCENARIOS: &[(&str, Scenario)] = named![
     resets::a_key_is_created_on_both_sides,
     resets::a_renewal_is_cut_off,
     resets::a_set_comes_between_a_reset_and_an_increment,
+    etcd::a_follower_is_cut_off,
     neighbours::a_bucket_floods_a_node,
     neighbours::a_bucket_writes_long_values,
     neighbours::a_table_has_costly_jobs,

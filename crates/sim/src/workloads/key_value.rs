@@ -10,7 +10,7 @@ use torc_core::base::id::{ClientRequestId, RequestId};
 use torc_core::cluster::ring::Ring;
 use torc_core::model::causality::{ClientContext, Value};
 use torc_core::model::command::{
-    self, Command, CommandBatch, Get, Keys, KeysStart, KeysWant, List, Options, PutAction, PutContext, Ttl,
+    self, Command, CommandBatch, Get, Keys, KeysStart, KeysWant, LeaderWait, List, Options, PutAction, PutContext, Ttl,
 };
 use torc_core::model::outcome::{Failure, Found, Listed, Outcome};
 use torc_core::model::quorum::QuorumSize;
@@ -396,6 +396,7 @@ impl KeyValueClients {
                 by_key: false,
                 is_bulk: false,
                 is_continued: false,
+                leader_wait: LeaderWait::Usual,
                 timeout_ms: Some(timeout_ms as u32),
             };
             let target = history.keys[key].target.clone();

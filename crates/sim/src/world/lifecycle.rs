@@ -3,6 +3,7 @@
 use std::rc::Rc;
 
 use torc_core::metadata::group::known;
+use torc_core::model::bucket::Api;
 use torc_core::model::key::RecordKey;
 use torc_core::model::storage::{BootState, Corruption, DiskSpace, StoreError, StoreHealth, StoreReply};
 use torc_core::node::Node;
@@ -14,7 +15,6 @@ use torc_frontends::resp::RedisPrograms;
 use crate::excuses::Excuse;
 use crate::languages::journal::Journaling;
 use crate::languages::lists::Lists;
-use crate::setup::kinds::RunKind;
 use crate::world::World;
 use crate::world::disk::SyncMode;
 use crate::world::events::Event;
@@ -77,7 +77,7 @@ impl World {
             languages = languages.with(Journaling);
         } else if self.setup.kind.is_split() {
             languages = torc_txn::Languages::default().with(Lists::default());
-        } else if self.setup.kind == RunKind::Etcd {
+        } else if self.setup.buckets.iter().any(|bucket| bucket.api == Api::Etcd) {
             languages = languages.with(torc_etcd::Etcd);
         }
         let mut node = Node::new(

@@ -23,6 +23,8 @@ pub struct JobContext {
     pub limits: JobLimits,
     /// For new keys that get no ttl from their operation.
     pub default_ttl_ms: Option<u64>,
+    /// For how long an etcd bucket keeps its history, if not for the usual time.
+    pub history_ms: Option<u64>,
     /// The bucket's size limit.
     pub size: Size,
     /// What clients are notified of, in the language's own bits; 0 for nothing.

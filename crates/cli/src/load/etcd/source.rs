@@ -20,9 +20,9 @@ use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 use torc_etcd::Error as Status;
 use torc_etcd::protocol::grpc;
-use torc_etcd::protocol::keys::NO_END;
+use torc_etcd::protocol::keys::{NO_END, successor};
 use torc_etcd::protocol::messages::cluster::{AuthenticateRequest, AuthenticateResponse};
-use torc_etcd::protocol::messages::kv::{RangeRequest, RangeResponse};
+use torc_etcd::protocol::messages::kv::{KeyValue, RangeRequest, RangeResponse};
 use torc_etcd::protocol::messages::lease::{LeaseLeasesResponse, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse};
 use torc_etcd::protocol::methods::Method;
 use torc_frontends::http::percent_decode;
@@ -30,6 +30,7 @@ use torc_host::escaping::one_line;
 use torc_host::http_client::server_name;
 
 use super::address::Address;
+use crate::etcd_copy::Source;
 use crate::failure::Failure;
 use crate::load::{LoadArgs, tls};
 
@@ -40,12 +41,17 @@ const PAGE_KEYS_MAX: i64 = 20_000;
 /// A longer response is dropped, and a page is then asked for again with fewer keys.
 const RESPONSE_BYTES_MAX: usize = 256 << 20;
 
-pub struct Source {
+pub struct Server {
     address: Address,
     runtime: Runtime,
     sender: SendRequest<Full<Bytes>>,
     token: Option<HeaderValue>,
     page_keys: i64,
+    /// The revision that is copied.
+    revision: i64,
+    /// What is left of the last page, and where the next one begins.
+    page: std::vec::IntoIter<KeyValue>,
+    next_page: Option<Bytes>,
 }
 
 /// Why a call has no response.
@@ -56,7 +62,7 @@ enum Failed {
     Lost(io::Error),
 }
 
-impl Source {
+impl Server {
     pub fn open(args: &LoadArgs) -> Result<Self, Failure> {
         let url = args.redis.from.as_deref().unwrap_or_default();
         let address = Address::parse(url, std::env::var("ETCDCTL_PASSWORD").ok());
@@ -72,9 +78,19 @@ impl Source {
             sender,
             token: None,
             page_keys: 16,
+            revision: 0,
+            page: Vec::new().into_iter(),
+            next_page: Some(Bytes::from_static(b"\0")),
         };
         source.authenticate().map_err(|why| why.at(&source.address))?;
         Ok(source)
+    }
+
+    /// Like [`Self::revision_and_count`]. All keys are then read at that revision.
+    pub fn begin(&mut self) -> Result<(i64, u64), Failure> {
+        let (revision, count) = self.revision_and_count()?;
+        self.revision = revision;
+        Ok((revision, count))
     }
 
     /// The present revision, and how many keys there are.
@@ -88,7 +104,7 @@ impl Source {
     }
 
     /// The next keys from `start` on, as they were at a revision.
-    pub fn page(&mut self, start: Bytes, revision: i64) -> Result<RangeResponse, Failure> {
+    fn read_page(&mut self, start: Bytes, revision: i64) -> Result<RangeResponse, Failure> {
         loop {
             let request = RangeRequest {
                 limit: self.page_keys,
@@ -108,18 +124,6 @@ impl Source {
                 }
             }
         }
-    }
-
-    pub fn leases(&mut self) -> Result<Vec<i64>, Failure> {
-        let response: LeaseLeasesResponse = self.ask(Method::LeaseLeases, &())?;
-        Ok(response.leases.iter().map(|lease| lease.id).collect())
-    }
-
-    /// The TTL with which a lease was granted; `None` if it has ended.
-    pub fn granted_ttl(&mut self, id: i64) -> Result<Option<i64>, Failure> {
-        let request = LeaseTimeToLiveRequest { id, keys: false };
-        let response: LeaseTimeToLiveResponse = self.ask(Method::LeaseTimeToLive, &request)?;
-        Ok((response.ttl >= 0).then_some(response.granted_ttl))
     }
 
     fn ask<T: Message + Default>(&mut self, method: Method, request: &impl Message) -> Result<T, Failure> {
@@ -163,6 +167,31 @@ impl Source {
         let body = (self.runtime).block_on(in_time(exchange(&mut self.sender, request)))?;
         let message = body.get(grpc::PREFIX_BYTES..).map(|message| body.slice_ref(message));
         (message.and_then(|message| T::decode(message).ok())).ok_or_else(|| unreadable("its response can't be read"))
+    }
+}
+
+impl Source for Server {
+    fn next_key(&mut self) -> Result<Option<KeyValue>, Failure> {
+        if self.page.len() == 0
+            && let Some(start) = self.next_page.take()
+        {
+            let page = self.read_page(start, self.revision)?;
+            let last = if page.more { page.kvs.last() } else { None };
+            self.next_page = last.map(|last| successor(&last.key));
+            self.page = page.kvs.into_iter();
+        }
+        Ok(self.page.next())
+    }
+
+    fn leases(&mut self) -> Result<Vec<i64>, Failure> {
+        let response: LeaseLeasesResponse = self.ask(Method::LeaseLeases, &())?;
+        Ok(response.leases.iter().map(|lease| lease.id).collect())
+    }
+
+    fn granted_ttl(&mut self, id: i64) -> Result<Option<i64>, Failure> {
+        let request = LeaseTimeToLiveRequest { id, keys: false };
+        let response: LeaseTimeToLiveResponse = self.ask(Method::LeaseTimeToLive, &request)?;
+        Ok((response.ttl >= 0).then_some(response.granted_ttl))
     }
 }
 

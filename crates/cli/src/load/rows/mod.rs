@@ -13,6 +13,7 @@ use std::io::{self, Chain, Cursor, ErrorKind, Read};
 
 use torc_core::base::limits::{TTL_SECONDS_MAX, VALUE_BYTES_MAX_MAX};
 
+use crate::terminal::quoted;
 use objects::Objects;
 use table::Table;
 
@@ -356,15 +357,6 @@ fn list<'a>(names: impl Iterator<Item = &'a str>) -> String {
     let mut names = names.map(quoted);
     let first = Vec::from_iter(names.by_ref().take(NAMES_MAX)).join(", ");
     if names.next().is_some() { first + ", …" } else { first }
-}
-
-/// The user's text in a message.
-pub fn quoted(text: &str) -> String {
-    const CHARACTERS_MAX: usize = 60;
-    match text.char_indices().nth(CHARACTERS_MAX) {
-        Some((end, _)) => format!("'{}…'", &text[..end]),
-        None => format!("'{text}'"),
-    }
 }
 
 /// LF, CRLF and CR count once each.

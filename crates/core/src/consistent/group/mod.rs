@@ -21,7 +21,7 @@ use crate::base::time::Time;
 use crate::cluster;
 use crate::cluster::role::{Role, role_of};
 use crate::consistent::budget::Held;
-use crate::consistent::calls::{Calls, Leader, Request};
+use crate::consistent::calls::{Calls, Leader, Leaderless, Request};
 use crate::consistent::group::index_entry::IndexEntry;
 use crate::consistent::group::member::GroupMember;
 use crate::consistent::group::replica_removal::ReplicaRemoval;
@@ -32,6 +32,7 @@ use crate::consistent::pacing::Pacing;
 use crate::consistent::placement::{bucket_of, part_of};
 use crate::consistent::raft_log::RaftLog;
 use crate::consistent::settings::Settings;
+use crate::model::bucket::Api;
 use crate::model::outcome::Answered;
 use crate::model::storage::{CachedRecords, DiskSpace, GroupLog, StoreReply};
 use crate::protocol::consistent::{GroupMessage, Status};
@@ -43,8 +44,6 @@ const CHECK_MS: u64 = 50;
 /// The founding of a group waits this many milliseconds for all replicas before a majority suffices. A founding, or
 /// the creation of a bucket on its first use, is proposed again after as long.
 const FOUNDING_MS: u64 = 500;
-/// Calls fail fast if most replicas are unreachable and there has been no leader for this many milliseconds.
-const HOPELESS_MS: u64 = 3_000;
 
 #[derive(Debug)]
 pub(crate) struct BucketGroup {
@@ -251,15 +250,21 @@ impl BucketGroup {
             self.member = None;
             self.removal = None;
         }
+        let leader = self.leader(site);
         match &mut self.member {
             Some(GroupMember {
                 stale_reader, raft_log, ..
             }) => {
+                let is_of_etcd = || {
+                    site.catalog
+                        .bucket(raft_log.bucket())
+                        .is_some_and(|it| it.api == Api::Etcd)
+                };
+                stale_reader.is_unbounded = leader.is_none() && is_of_etcd() && !active(Mutant::EtcdReadsNeedLeader);
                 stale_reader.run(&mut self.calls, raft_log, &settings.languages, self.majority.n, site);
             }
             None => self.calls.send_local_to_leader(),
         }
-        let leader = self.leader(site);
         if let Some(member) = &mut self.member {
             member.advance(settings, storage, site);
         }
@@ -337,7 +342,10 @@ impl BucketGroup {
         }
         let replicas = part_of(self.id, site).into_iter().flat_map(|part| &part.replicas);
         let answered = replicas.filter(|replica| site.is_reachable(**replica)).count() as u8;
-        let is_hopeless = answered < self.majority.answered && now >= self.leaderless_since.plus_ms(HOPELESS_MS);
+        let leaderless = Leaderless {
+            ms: self.leaderless_since.min(now).ms_until(now),
+            is_cut_off: answered < self.majority.answered,
+        };
         if self.serves_stale_reads(now) {
             self.calls.take_back_stale();
         }
@@ -346,7 +354,7 @@ impl BucketGroup {
                 answered,
                 ..self.majority
             },
-            is_hopeless,
+            leaderless,
             site,
         );
         let is_leaving = self.member.is_some() && !self.is_to_hold(site);

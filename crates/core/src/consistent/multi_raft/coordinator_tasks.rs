@@ -21,6 +21,7 @@ use crate::consistent::multi_raft::Groups;
 use crate::consistent::placement::{has_majority, part_of};
 use crate::consistent::pubsub::publish_from_job;
 use crate::model::bucket::language_of;
+use crate::model::command::LeaderWait;
 use crate::model::outcome::{Answered, Cause, Certainty, Failure, Outcome};
 use crate::site::Site;
 use crate::site::local::Origin;
@@ -390,6 +391,7 @@ impl Groups {
             waits_until: now.plus_ms(outgoing.wait_ms),
             timeout_ms: outgoing.timeout_ms,
             is_stale: false,
+            leader_wait: LeaderWait::Usual,
         };
         self.begin(group, request, site);
     }

@@ -18,7 +18,7 @@ use crate::consistent::calls::{self, Request};
 use crate::consistent::multi_raft::Groups;
 use crate::consistent::placement::has_majority;
 use crate::model::bucket::{Api, Bucket, Mode, TABLES_BUCKET_ID};
-use crate::model::command::Call;
+use crate::model::command::{Call, LeaderWait};
 use crate::model::outcome::Cause;
 use crate::site::Site;
 use crate::site::local::Origin;
@@ -91,6 +91,7 @@ impl Router {
             waits_until: now,
             timeout_ms: SWEEP_JOB_MS,
             is_stale: false,
+            leader_wait: LeaderWait::Usual,
         };
         self.redirected.push((now, request));
     }
@@ -116,6 +117,7 @@ impl Groups {
             waits_until: now.plus_ms(call.wait_ms),
             timeout_ms: now.ms_until(deadline),
             is_stale: call.options.stale,
+            leader_wait: call.options.leader_wait,
         };
         if (call.options.by_key || active(Mutant::OrderIgnored))
             && let Some(map) = self.router.map(request.bucket)

@@ -4,6 +4,7 @@
 //! No entry is applied while a job runs, so it sees the bucket as of one committed entry. A key stays visible until its
 //! deletion is logged, whatever its ttl. The follower must lack no records, and must have applied a commit index that a
 //! leader reported at most [`STALE_MS_MAX`] ago. Whatever it can't answer goes to the leader like any other call.
+//! etcd's serializable reads promise no such bound, so they are served at any age while no leader is known.
 
 use torc_txn::{CallId, Database, Direction, Done, Ending, Error, Given, JobContext, Languages, Step};
 
@@ -42,6 +43,8 @@ enum State {
 
 #[derive(Debug)]
 pub(crate) struct StaleReader {
+    /// The records may have any age.
+    pub is_unbounded: bool,
     /// The member's records are recent enough for stale reads until then.
     serves_until: Time,
     /// A commit index of the leader that the records have yet to reach, and what `serves_until` becomes once they have.
@@ -61,6 +64,7 @@ impl StaleReader {
     pub(crate) fn new(raft_log: &mut RaftLog) -> Self {
         raft_log.is_read = false;
         Self {
+            is_unbounded: false,
             serves_until: Time(0),
             goal: None,
             stalls: Stalls::default(),
@@ -101,7 +105,7 @@ impl StaleReader {
         let is_caught_up = raft_log.missing.is_none() || active(Mutant::StaleWhileLacking);
         // No entry is applied during a read, so a follower that lags leaves reads to the leader.
         let keeps_up = self.running.is_some() || !raft_log.is_overdue(now);
-        is_recent && is_caught_up && keeps_up && raft_log.is_member() && !raft_log.is_leading()
+        (is_recent || self.is_unbounded) && is_caught_up && keeps_up && raft_log.is_member() && !raft_log.is_leading()
     }
 
     /// Runs the stale reads among the calls until one needs the store, or the turn's work is done.

@@ -8,7 +8,7 @@ use smallvec::SmallVec;
 use crate::base::id::{BucketId, ClientRequestId};
 use crate::base::time::Wall;
 use crate::model::causality::{ClientContext, Value, token};
-use crate::model::command::{Command, Options, Put, PutAction, PutContext, Target, Ttl, UpdateKey};
+use crate::model::command::{Command, LeaderWait, Options, Put, PutAction, PutContext, Target, Ttl, UpdateKey};
 use crate::model::keyspace::{ExpireIf, ExpiryChange, Program, Update};
 use crate::model::quorum::{DcId, QuorumSize};
 use crate::protocol::message::Forward;
@@ -93,6 +93,7 @@ pub(super) fn unpack(forward: v1::Forward) -> Result<Command, WireError> {
     let options = forward.options.ok_or(WireError::Malformed)?;
     let options = Options {
         is_continued: false,
+        leader_wait: LeaderWait::Usual,
         // These three options are not sent. Only calls to consistent buckets can be stale, and they are not forwarded
         // as commands.
         stale: false,

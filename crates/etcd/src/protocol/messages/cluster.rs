@@ -8,6 +8,13 @@ const ACTIONS: &[&str] = &["GET", "ACTIVATE", "DEACTIVATE"];
 const ALARMS: &[&str] = &["NONE", "NOSPACE", "CORRUPT"];
 
 messages! {
+    /// A piece of the file.
+    SnapshotResponse {
+        #[prost(message, optional, tag = 1)] header: Option<ResponseHeader>;
+        #[prost(uint64, tag = 2)] remaining_bytes: u64;
+        #[prost(bytes = "bytes", tag = 3)] blob: bytes::Bytes;
+    }
+
     /// A request without any field that Torc reads.
     EmptyRequest {}
 

@@ -26,7 +26,11 @@ impl LoadRequest {
     }
 
     pub(crate) fn of_json(text: &[u8]) -> Result<Self> {
-        Self::from_json(&parse(text)?, &[])
+        Self::of_document(&parse(text)?)
+    }
+
+    pub fn of_document(document: &serde_json::Value) -> Result<Self> {
+        Self::from_json(document, &[])
     }
 
     pub fn as_json(&self) -> serde_json::Value {

@@ -2,6 +2,7 @@
 //! encoding. Responses with the same fields share a type.
 
 pub mod cluster;
+pub mod election;
 pub mod health;
 pub mod kv;
 pub mod lease;

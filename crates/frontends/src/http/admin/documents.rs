@@ -60,6 +60,7 @@ impl BucketView {
             },
             ttl: bucket.ttl_seconds,
             ttl_for: (bucket.ttl_for == TtlFor::All).then_some(TtlScope::All),
+            history: bucket.history_seconds,
             value_bytes_max: bucket.value_bytes_max,
             siblings_max: bucket.siblings_max,
             api: (bucket.api == Api::Etcd).then_some(BucketApi::Etcd),

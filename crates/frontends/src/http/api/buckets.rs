@@ -48,6 +48,9 @@ pub struct BucketView {
     /// Which writes get that ttl. It is left out for `values`, the default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ttl_for: Option<TtlScope>,
+    /// Seconds for which an etcd bucket keeps its history. It is left out for the default, a day.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub history: Option<u64>,
     /// Longest value.
     pub value_bytes_max: u32,
     /// Most siblings that a put may leave.
@@ -191,6 +194,9 @@ pub struct BucketSettings {
     /// With `all`, the hashes and sets of an available bucket get the time to live too.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ttl_for: Option<TtlScope>,
+    /// Seconds for which an etcd bucket keeps its history. Null is the default, a day.
+    #[serde(deserialize_with = "given", skip_serializing_if = "Option::is_none")]
+    pub history: Option<Ttl>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub value_bytes_max: Option<u32>,
     #[serde(skip_serializing_if = "Option::is_none")]

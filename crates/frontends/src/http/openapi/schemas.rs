@@ -74,6 +74,10 @@ pub(crate) fn all() -> Map<String, Value> {
             object(&[("skipped", whole()), ("failed", list(&whole()))], &[]),
         ),
         ("EtcdPart", etcd_part()),
+        (
+            "EtcdDump",
+            object(&[("part", reference("EtcdPart"))], &[("next", text())]),
+        ),
         ("BatchRequest", batch_request()),
         ("BatchResults", object(&[("results", list(&batch_result()))], &[])),
         ("RedisRequest", redis_request()),

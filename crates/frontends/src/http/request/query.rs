@@ -7,6 +7,7 @@ use bytes::Bytes;
 use torc_core::base::limits::{PAGE_ITEMS_DEFAULT, PAGE_ITEMS_MAX, TIMEOUT_MS_MAX, TTL_SECONDS_MAX};
 use torc_core::cluster::handshake::is_node_name;
 use torc_core::model::causality::{ClientContext, token};
+use torc_core::model::command::LeaderWait;
 use torc_core::model::command::Options;
 use torc_core::model::quorum::QuorumSize;
 
@@ -245,6 +246,7 @@ impl Query {
             by_key: false,
             is_bulk: false,
             is_continued: false,
+            leader_wait: LeaderWait::Usual,
             timeout_ms: self.timeout_ms,
         };
         if let Some(consistency) = self.consistency {

@@ -51,6 +51,7 @@ pub(crate) enum Endpoint {
     DynamoDb,
     /// A part of a copy of an etcd.
     LoadEtcd,
+    DumpEtcd,
     /// What each replica holds for a key.
     Inspect,
     /// The whole records of a bucket.
@@ -187,6 +188,7 @@ impl Endpoint {
             Self::Redis => "redis",
             Self::DynamoDb => "dynamoDb",
             Self::LoadEtcd => "loadEtcd",
+            Self::DumpEtcd => "dumpEtcd",
             Self::Inspect => "inspect",
             Self::ExportRecords => "exportRecords",
             Self::ExportRecord => "exportRecord",

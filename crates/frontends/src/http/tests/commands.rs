@@ -5,7 +5,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use http::Method;
 use torc_core::base::time::Wall;
 use torc_core::model::causality::token;
-use torc_core::model::command::{Command, KeysStart, KeysWant, Options, PutAction, PutContext, Ttl};
+use torc_core::model::command::{Command, KeysStart, KeysWant, LeaderWait, Options, PutAction, PutContext, Ttl};
 use torc_core::model::outcome::{Answered, Outcome, Written};
 use torc_core::model::quorum::QuorumSize;
 
@@ -71,6 +71,7 @@ fn deadlines_and_w_reach_the_core() {
             by_key: false,
             is_bulk: false,
             is_continued: false,
+            leader_wait: LeaderWait::Usual,
             timeout_ms: Some(7),
         };
         assert_eq!(got, expected);

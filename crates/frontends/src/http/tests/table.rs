@@ -179,7 +179,7 @@ fn every_row_is_routed_to_what_it_says() {
     let distinct: BTreeSet<&str> = endpoints.iter().copied().collect();
     assert_eq!(
         (distinct.len(), endpoints.len()),
-        (77, 77),
+        (78, 78),
         "each endpoint stands in the table once"
     );
 }

@@ -203,6 +203,7 @@ fn is_as_listed(bucket: &Bucket, listed: &Bucket) -> bool {
         id: bucket.id,
         restore: bucket.restore,
         ttl_for: bucket.ttl_for,
+        history_seconds: bucket.history_seconds,
         requests_max: bucket.requests_max,
         pipeline_order: bucket.pipeline_order,
         ..listed.clone()

@@ -2,11 +2,13 @@
 
 use std::net::Ipv4Addr;
 use std::rc::Rc;
+use std::time::Duration;
 
 use tokio::sync::oneshot;
+use tokio::time::{Instant, sleep};
 use torc_core::base::id::{BucketId, NodeId};
 use torc_core::model::bucket::Api;
-use torc_core::model::command::{self, Command, Options};
+use torc_core::model::command::{self, Command, LeaderWait, Options};
 use torc_core::model::outcome::{Cause, Certainty, Failure, Outcome};
 use torc_etcd::client::Call;
 use torc_etcd::protocol::messages::kv::ResponseHeader;
@@ -14,13 +16,18 @@ use torc_etcd::{Code, Error, Reply, Result, Summary};
 use torc_txn::Job;
 use twox_hash::XxHash3_64;
 
-use super::connection::{Connection, Held, STREAMS_MAX};
+use super::connection::{Connection, Held, JOBS_MAX};
 use super::responses::Encoded;
 use crate::shell::engine::waiters::Waiter;
 use crate::shell::shards::Shard;
 
 /// How long a job may take, in milliseconds. etcd has the same default, which outlasts an election.
 const TIMEOUT_MS: u32 = 7_000;
+/// How long a job waits for a large deletion to end.
+const DELETION_WAIT_MAX: Duration = Duration::from_secs(120);
+/// How long a job that may be repeated is tried: longer than a few elections.
+const PATIENCE: Duration = Duration::from_secs(10);
+pub const AGAIN_AFTER: Duration = Duration::from_millis(100);
 
 /// The error once the bucket of a request is gone. A client tries again, and finds the bucket that now has the name.
 pub const REPLACED: Error = Error::fixed(Code::Unavailable, "the bucket was dropped, or replaced by a restore");
@@ -32,6 +39,8 @@ pub struct Bucket {
     pub id: BucketId,
     /// The ids in the headers of its responses.
     pub sender: ResponseHeader,
+    /// It is not the usual one if the client has asked to be refused where there is no leader.
+    pub leader_wait: LeaderWait,
     /// `None` for the node's own calls.
     connection: Option<Rc<Connection>>,
 }
@@ -84,6 +93,7 @@ impl Bucket {
             shard: Rc::clone(shard),
             id: bucket.id,
             sender,
+            leader_wait: LeaderWait::Usual,
             connection: Some(Rc::clone(connection)),
         })
     }
@@ -98,7 +108,33 @@ impl Bucket {
     }
 
     pub async fn call(&self, call: Call) -> Result<Reply> {
-        self.send(call.job, call.is_serializable, 0).await
+        let mut give_up_at = None;
+        loop {
+            let reply = self.send(call.job.clone(), call.is_serializable, 0).await;
+            if reply.as_ref().err() != Some(&Error::DELETING)
+                || Instant::now() > *give_up_at.get_or_insert_with(|| Instant::now() + DELETION_WAIT_MAX)
+            {
+                return reply;
+            }
+            sleep(AGAIN_AFTER).await;
+        }
+    }
+
+    /// Like [`Self::call`], also across an election, for a call that does no harm if it runs twice. A client that
+    /// requires a leader hears at once that this node can't reach one.
+    pub async fn call_patiently(&self, call: Call) -> Result<Reply> {
+        let give_up_at = Instant::now() + PATIENCE;
+        loop {
+            match self.call(call.clone()).await {
+                Err(error) if error == Error::NO_LEADER && self.requires_leader() => return Err(error),
+                Err(error) if is_passing(&error) && Instant::now() < give_up_at => sleep(AGAIN_AFTER).await,
+                other => return other,
+            }
+        }
+    }
+
+    pub fn requires_leader(&self) -> bool {
+        self.leader_wait != LeaderWait::Usual
     }
 
     /// Runs a job at the leader, where it may wait for events.
@@ -122,15 +158,20 @@ impl Bucket {
 
     async fn send(&self, job: Job, stale: bool, wait_ms: u64) -> Result<Reply> {
         let connection = self.connection.as_ref();
-        if connection.is_some_and(|connection| connection.cancelled_jobs.get() >= STREAMS_MAX as usize) {
+        if connection.is_some_and(|connection| connection.cancelled_jobs.get() >= JOBS_MAX) {
             return Err(Error::TOO_MANY_REQUESTS);
         }
+        let _turn = match connection {
+            Some(connection) => connection.jobs.acquire().await.ok(),
+            None => None,
+        };
         let client = connection.map_or((Ipv4Addr::UNSPECIFIED, 0).into(), |it| it.client.address());
         let may_write = job.may_write();
         let job_bytes = job.as_bytes().len();
         let (sender, outcome) = oneshot::channel();
         let options = Options {
             stale,
+            leader_wait: self.leader_wait,
             timeout_ms: Some(TIMEOUT_MS),
             ..Options::default()
         };
@@ -157,6 +198,11 @@ impl Bucket {
             Err(_) => Err(Error::STOPPED),
         }
     }
+}
+
+/// True for a failure that a new leader, or less load, mends.
+pub fn is_passing(error: &Error) -> bool {
+    (error.code == Code::Unavailable && *error != REPLACED) || *error == Error::TOO_MANY_REQUESTS
 }
 
 fn error_of(Failure { cause, certainty }: Failure, may_write: bool) -> Error {

@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use rustls::pki_types::CertificateDer;
-use torc_etcd::{Error, Result};
+use tokio::sync::Semaphore;
+use torc_etcd::{Code, Error, Result};
 use torc_host::tls::client_certificates::{ClientAuthorities, common_name};
 
 use crate::shell::clients::timeouts::KEEPALIVE_TIME;
@@ -13,8 +14,15 @@ use crate::shell::clients::{Client, State};
 use crate::shell::net::stream::Stream;
 use crate::shell::shards::Shard;
 
-/// The requests that one connection may have under way. gRPC's clients queue further ones.
-pub const STREAMS_MAX: u32 = 1_024;
+/// The jobs that one connection may have under way. Further ones wait.
+pub const JOBS_MAX: usize = 1_024;
+/// The watch streams, locks and other calls without an end that one connection may have. jetcd opens a stream for each
+/// watch. Further ones are refused, or they would keep the client's other requests from being sent.
+const LASTING_CALLS_MAX: usize = 10_000;
+/// The calls that one connection may have under way. gRPC's clients queue further ones.
+pub const STREAMS_MAX: u32 = (LASTING_CALLS_MAX + JOBS_MAX) as u32;
+/// A response up to this length is never refused for lack of memory: it takes less than its request did.
+pub const SHORT_BYTES: usize = 2 << 10;
 /// The memory of a request beside its bytes: its task, its head and its state in HTTP/2.
 const REQUEST_BYTES: usize = 2 << 10;
 
@@ -28,11 +36,16 @@ pub struct Connection {
     held_bytes: Cell<usize>,
     /// The transfers under way, by the numbers that they got when they began. The oldest has the connection's timeout.
     transfers: RefCell<BTreeMap<u64, Transfer>>,
+    pub jobs: Semaphore,
+    lasting_calls: Cell<usize>,
     /// How many jobs are under way whose requests the client has cancelled.
     pub cancelled_jobs: Cell<usize>,
     /// How many requests of a client that has shown no key are under way.
     pub keyless_requests: Cell<usize>,
 }
+
+/// Counts a call without an end, until it is dropped.
+pub struct LastingCall(Rc<Connection>);
 
 /// What a client has shown in its TLS handshake.
 pub struct Certificate {
@@ -80,9 +93,29 @@ impl Connection {
             }),
             held_bytes: Cell::new(0),
             transfers: Default::default(),
+            jobs: Semaphore::new(JOBS_MAX),
+            lasting_calls: Cell::new(0),
             cancelled_jobs: Cell::new(0),
             keyless_requests: Cell::new(0),
         }
+    }
+}
+
+impl LastingCall {
+    pub fn admit(connection: &Rc<Connection>) -> Result<Self> {
+        if connection.lasting_calls.get() >= LASTING_CALLS_MAX {
+            let text =
+                format!("a connection may have {LASTING_CALLS_MAX} streams and waits for locks; open another one");
+            return Err(Error::new(Code::ResourceExhausted, text));
+        }
+        connection.lasting_calls.update(|calls| calls + 1);
+        Ok(Self(Rc::clone(connection)))
+    }
+}
+
+impl Drop for LastingCall {
+    fn drop(&mut self) {
+        self.0.lasting_calls.update(|calls| calls - 1);
     }
 }
 

@@ -8,29 +8,28 @@ use futures_util::StreamExt;
 use futures_util::stream::{iter, try_unfold};
 use http::HeaderMap;
 use prost::Message;
-use torc_etcd::client::{Call, Ranging, RangingStep};
+use torc_core::base::features;
+use torc_core::model::command::LeaderWait;
+use torc_etcd::client::{Call, Deleting};
 use torc_etcd::protocol::messages::cluster::{AuthStatusResponse, AuthenticateRequest};
-use torc_etcd::protocol::messages::kv::{RangeResponse, RangeStreamResponse, ResponseHeader};
 use torc_etcd::protocol::messages::lease::LeaseId;
 use torc_etcd::protocol::methods::Method;
-use torc_etcd::{Code, Error, Reply, Result};
+use torc_etcd::{Error, Reply, Result};
 
 use super::bucket::Bucket;
-use super::connection::{Connection, Held};
+use super::connection::{Connection, Held, LastingCall, SHORT_BYTES};
 use super::guard::{Guard, Keyless};
 use super::requests::Requests;
-use super::responses::{Answer, Encoded};
-use super::{alarms, cluster, watch};
+use super::responses::Answer;
+use super::{alarms, cluster, election, ranges, snapshot, watch};
 use crate::shell::shared::Stage;
 
 /// The longest request of a client that has shown no key: a user's name and a key.
 const KEYLESS_BYTES_MAX: usize = 4 << 10;
-/// A response up to this length is never refused for lack of memory: it takes less than its request did.
-const SHORT_BYTES: usize = 2 << 10;
 /// The renewals of one stream that are under way at a time.
 const RENEWALS_MAX: usize = 256;
 
-pub async fn answer(connection: &Rc<Connection>, headers: &HeaderMap, mut requests: Requests) -> Result<Answer> {
+pub async fn answer(connection: &Rc<Connection>, headers: &HeaderMap, requests: Requests) -> Result<Answer> {
     let method = requests.method;
     let guard = Guard::new(connection, requests.method, headers);
     if method == Method::Authenticate {
@@ -38,16 +37,61 @@ pub async fn answer(connection: &Rc<Connection>, headers: &HeaderMap, mut reques
     }
     // Whoever may write may also read, so this is checked before any body is read.
     guard.may_read()?;
-    let bucket = Bucket::of(connection)?;
+    let mut bucket = Bucket::of(connection)?;
+    bucket.leader_wait = leader_wait(method, headers);
+    if !method.is_lasting() {
+        return answer_once(connection, bucket, guard, requests).await;
+    }
+    let admitted = LastingCall::admit(connection)?;
+    let answer = match method {
+        Method::Watch => Box::pin(watch::open(connection, bucket, guard, requests)).await,
+        Method::LeaseKeepAlive => Box::pin(keep_alive(bucket, guard, requests)).await,
+        _ => Box::pin(election::answer(connection, bucket, guard, requests)).await,
+    };
+    Ok(match answer? {
+        Answer::Stream(responses) => Answer::Stream(responses.inspect(move |_| _ = &admitted).boxed_local()),
+        other => other,
+    })
+}
+
+/// A client marks a call with `hasleader` if it would rather try another node than wait at one without a leader.
+fn leader_wait(method: Method, headers: &HeaderMap) -> LeaderWait {
+    let mut names = ["hasleader", "grpc-metadata-hasleader"].into_iter();
+    let is_marked = names.any(|name| headers.get(name).is_some_and(|value| value == "true"));
     match method {
-        Method::Watch => return Box::pin(watch::open(connection, bucket, guard, headers, requests)).await,
-        Method::LeaseKeepAlive => return Box::pin(keep_alive(bucket, guard, requests)).await,
-        _ => {}
+        _ if !is_marked => LeaderWait::Usual,
+        // A renewal may be sent again, and its lease may end before this node knows that it is cut off.
+        Method::LeaseKeepAlive => LeaderWait::Brief,
+        _ => LeaderWait::UnlessCutOff,
+    }
+}
+
+/// Answers a method that has one request, and waits for no other client.
+async fn answer_once(
+    connection: &Rc<Connection>,
+    bucket: Bucket,
+    guard: Guard,
+    mut requests: Requests,
+) -> Result<Answer> {
+    let method = requests.method;
+    if matches!(
+        method,
+        Method::Unlock | Method::Proclaim | Method::Leader | Method::Resign
+    ) {
+        return Box::pin(election::answer(connection, bucket, guard, requests)).await;
     }
     let request = requests.only().await?;
     let reply = match method {
-        Method::Range => range(&bucket, &request, &requests.held).await?,
-        Method::RangeStream => return Ok(range_stream(bucket, Ranging::streamed(&request)?, guard, requests.held)),
+        Method::Range => return ranges::range(bucket, guard, &request, requests).await,
+        Method::RangeStream => return ranges::range_stream(bucket, guard, &request, requests.held),
+        Method::Snapshot => return Box::pin(snapshot::answer(bucket, guard, requests.held)).await,
+        Method::DeleteRange
+            if bucket.shard.ring().cluster().has_feature(features::RELEASE_0_5)
+                && let Some(deleting) = Deleting::new(&request)? =>
+        {
+            guard.may_write()?;
+            Box::pin(delete(&bucket, deleting)).await?
+        }
         Method::MemberList => cluster::member_list(connection),
         Method::Status => Box::pin(cluster::status(connection, &bucket)).await?,
         Method::Alarm => Box::pin(alarms::answer(&bucket, request)).await?,
@@ -91,58 +135,14 @@ async fn single_job(
     }
 }
 
-async fn range(bucket: &Bucket, request: &Bytes, held: &Held) -> Result<Reply> {
-    let mut ranging = Ranging::new(request)?;
+async fn delete(bucket: &Bucket, mut deleting: Deleting) -> Result<Reply> {
+    let mut reply = bucket.call(deleting.call()).await;
     loop {
-        let reply = bucket.call(ranging.call()).await;
-        if let RangingStep::Done { revision, response } = counted_step(&mut ranging, reply, held)? {
-            return Ok(Reply::new(revision, &response));
+        if let Some(response) = deleting.on_reply(reply)? {
+            return Ok(response);
         }
+        reply = bucket.call_patiently(deleting.call()).await;
     }
-}
-
-/// Takes a reply of a range, if the clients' budget has room for it beside the earlier ones.
-fn counted_step(ranging: &mut Ranging, reply: Result<Reply>, held: &Held) -> Result<RangingStep> {
-    // The response will be a copy of the keys.
-    let bytes = 2 * (ranging.held_bytes() + reply.as_ref().map_or(0, |reply| reply.body.len()));
-    if bytes > SHORT_BYTES && held.try_hold(bytes).is_err() {
-        let text = "the node has no memory for this range now (limits.in_flight_bytes_max); try again, or read it in \
-            pages, with a limit";
-        return Err(Error::new(Code::ResourceExhausted, text));
-    }
-    ranging.on_reply(reply)
-}
-
-/// Sends the keys of each job at once, and asks for the next job when the client has read them.
-fn range_stream(bucket: Bucket, ranging: Ranging, guard: Guard, held: Held) -> Answer {
-    let parts = try_unfold(Some((bucket, ranging, guard, held)), async |state| {
-        let Some((bucket, mut ranging, guard, held)) = state else {
-            return Ok(None);
-        };
-        let encoded = |part: RangeResponse| {
-            let range_response = Some(part);
-            let rest = RangeStreamResponse { range_response }.encode_to_vec().into();
-            Encoded {
-                rest,
-                ..Encoded::default()
-            }
-        };
-        loop {
-            guard.may_read()?;
-            let reply = bucket.call(ranging.call()).await;
-            if let RangingStep::Done { revision, response } = counted_step(&mut ranging, reply, &held)? {
-                let header = Some(ResponseHeader {
-                    revision,
-                    ..bucket.sender
-                });
-                return Ok(Some((encoded(RangeResponse { header, ..response }), None)));
-            } else if let Some(part) = ranging.take_part() {
-                held.hold(0);
-                return Ok(Some((encoded(part), Some((bucket, ranging, guard, held)))));
-            }
-        }
-    });
-    Answer::Stream(parts.boxed_local())
 }
 
 /// Renews leases in the order of their requests. Those that have arrived together go to the leader together, or a

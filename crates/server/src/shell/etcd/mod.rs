@@ -6,11 +6,15 @@ mod bucket;
 mod chunk;
 mod cluster;
 mod connection;
+mod election;
+mod filtered;
 mod guard;
 mod methods;
 mod probes;
+mod ranges;
 mod requests;
 mod responses;
+mod snapshot;
 mod watch;
 
 use std::convert::Infallible;
@@ -38,6 +42,7 @@ use crate::shell::clients::{Client, Ending};
 use crate::shell::net::stream::Stream;
 use crate::shell::shards::Shard;
 use connection::{Connection, STREAMS_MAX};
+use filtered::Filtered;
 use requests::{Codec, Requests};
 use responses::Responses;
 
@@ -46,9 +51,10 @@ const HEAD_BYTES_MAX: u32 = 16 << 10;
 /// What a client may send before the node has read it: on one stream, and on all streams of a connection. The latter is
 /// larger, so that a watch stream whose client reads no responses, and whose requests therefore wait, holds up no
 /// other. The crate `h2` also ends a connection whose unread frames, at about 240 bytes each, take half of it. A client
-/// renews all its leases at once, each in a frame of about 15 bytes, and a stream's window of those must fit.
+/// renews all its leases at once, each in a frame of about 15 bytes, and a stream's window of those must fit, as
+/// must one frame of each stream.
 const STREAM_WINDOW_BYTES: u32 = 128 << 10;
-const CONNECTION_WINDOW_BYTES: u32 = 5 << 20;
+const CONNECTION_WINDOW_BYTES: u32 = 8 << 20;
 /// What HTTP/2 buffers of one response beyond what the client has room for.
 const UNSENT_BYTES_MAX: usize = 64 << 10;
 /// How long a connection that was told to end may finish its requests. A stream would go on for ever.
@@ -83,7 +89,7 @@ pub async fn serve(shard: &Rc<Shard>, stream: Stream, client: &Rc<Client>, port:
         .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
         .max_send_buf_size(UNSENT_BYTES_MAX)
         .auto_date_header(false);
-    let mut served = std::pin::pin!(builder.serve_connection(TokioIo::new(stream), service));
+    let mut served = std::pin::pin!(builder.serve_connection(TokioIo::new(Filtered::new(stream)), service));
     let mut is_told = false;
     let told = Notify::new();
     let ended = std::future::poll_fn(|context| {

@@ -7,8 +7,8 @@ use std::rc::Rc;
 use std::task::{Context, Poll, ready};
 
 use bytes::{Buf, Bytes};
-use futures_util::StreamExt;
 use futures_util::stream::LocalBoxStream;
+use futures_util::{StreamExt, TryStreamExt};
 use http::header::CONTENT_TYPE;
 use http::{HeaderMap, HeaderName, HeaderValue, Response, StatusCode};
 use hyper::body::{Body, Frame, SizeHint};
@@ -44,6 +44,8 @@ pub enum Answer {
     One(Encoded),
     /// An error ends the call.
     Stream(LocalBoxStream<'static, Result<Encoded>>),
+    /// One response in pieces, which are in the call's codec already. An error breaks it off.
+    Pieces(LocalBoxStream<'static, Result<Bytes>>),
 }
 
 /// The body of an HTTP response.
@@ -51,6 +53,8 @@ pub enum Answer {
 pub struct Responses {
     pieces: VecDeque<Bytes>,
     stream: Option<(LocalBoxStream<'static, Result<Encoded>>, Codec, Method)>,
+    /// The stream has the pieces of one response.
+    is_in_pieces: bool,
     trailers: Option<HeaderMap>,
     /// The length of a body that is known from the start, and has no trailers.
     length: Option<u64>,
@@ -65,6 +69,14 @@ impl Responses {
         };
         match answer {
             Answer::Stream(stream) => body.stream = Some((stream, codec, method)),
+            Answer::Pieces(pieces) => {
+                let piece = |rest| Encoded {
+                    rest,
+                    ..Encoded::default()
+                };
+                body.is_in_pieces = true;
+                body.stream = Some((pieces.map_ok(piece).boxed_local(), codec, method));
+            }
             Answer::One(encoded) => match body.push(encoded, codec, method) {
                 Err(error) => return Self::failure(codec, &error),
                 Ok(()) if codec == Codec::Grpc => body.trailers = Some(status(None)),
@@ -113,6 +125,7 @@ impl Responses {
         } = encoded;
         let events_bytes: usize = events.iter().map(Bytes::len).sum();
         match codec {
+            _ if self.is_in_pieces => self.pieces.push_back(rest),
             Codec::Grpc => {
                 let prefix = grpc::prefix(front.len() + rest.len() + events_bytes)?;
                 if rest.len() <= PIECE_BYTES {
@@ -132,7 +145,7 @@ impl Responses {
                     self.pieces.push_back(format!(r#"{{"result":{text},"events":["#).into());
                     self.pieces.extend(events);
                     self.pieces.push_back(Bytes::from_static(b"]}}\n"));
-                } else if method.is_bidirectional() {
+                } else if method.has_stream() {
                     self.pieces.push_back(format!("{{\"result\":{text}}}\n").into());
                 } else {
                     self.pieces.push_back(text.into());

@@ -11,16 +11,17 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::{Stream, StreamExt};
-use http::HeaderMap;
+use futures_util::stream::{LocalBoxStream, iter, try_unfold};
+use futures_util::{Stream, StreamExt, TryStreamExt};
 use prost::Message;
 use tokio::task::{AbortHandle, spawn_local, yield_now};
 use tokio::time::{Instant, sleep};
-use torc_etcd::client::{Encoding, Hub, StreamId};
-use torc_etcd::protocol::messages::watch::WatchRequest;
-use torc_etcd::{Code, Error, Result, Summary};
+use torc_core::model::command::LeaderWait;
+use torc_etcd::client::{Call, Encoding, Hub, StreamId};
+use torc_etcd::protocol::messages::watch::{WatchCreateRequest, WatchRequest, WatchResponse};
+use torc_etcd::{Error, Result, Summary};
 
-use super::bucket::{Bucket, REPLACED};
+use super::bucket::{AGAIN_AFTER, Bucket, REPLACED, is_passing};
 use super::connection::{Connection, Held};
 use super::guard::Guard;
 use super::requests::Requests;
@@ -31,9 +32,9 @@ use crate::shell::shared::Stage;
 
 /// How long the shared job waits for events. A node that stops waits for it, and progress is notified between two.
 const WAIT_MS: u64 = 500;
-/// How long the bucket may have no leader before the streams that require one end: longer than a few elections.
-const SILENCE_MAX: Duration = Duration::from_secs(10);
-const AGAIN_AFTER: Duration = Duration::from_millis(100);
+/// How long the shared job may fail before the streams that require a leader end. An election is waited out within one
+/// job, which fails sooner only if the node is cut off.
+const SILENCE_MAX: Duration = Duration::from_secs(5);
 /// A stream sheds its events if its client takes none for so long, or for a tenth of that while memory is short.
 const STALL_TIME: Duration = Duration::from_secs(1);
 /// A stream lets other tasks run after so many responses, or bytes of events.
@@ -41,6 +42,8 @@ const TURN_RESPONSES: usize = 256;
 const TURN_BYTES: usize = 256 << 10;
 /// Only one watch of a thread at a time may catch up with more of a revision than this.
 const BEGUN_BYTES_MAX: usize = 2 << 20;
+
+type WatchRequests = LocalBoxStream<'static, Result<WatchRequest>>;
 
 /// One stream, as both of its tasks see it.
 struct Watching {
@@ -60,18 +63,51 @@ struct Sent {
     turn_bytes: usize,
 }
 
-pub async fn open(
+/// Answers the method `Watch`.
+pub async fn open(connection: &Rc<Connection>, bucket: Bucket, guard: Guard, requests: Requests) -> Result<Answer> {
+    let encoding = if requests.is_json() {
+        Encoding::Json
+    } else {
+        Encoding::Protobuf
+    };
+    let requests = try_unfold(requests, async |mut requests| {
+        let request = requests.next().await?.map(WatchRequest::decode).transpose()?;
+        Ok(request.map(|request| (request, requests)))
+    });
+    let sent = begin(connection, bucket, guard, requests.boxed_local(), encoding).await?;
+    Ok(Answer::Stream(sent.boxed_local()))
+}
+
+/// The responses of one watch, for a call that waits for events. That of its creation is left out.
+pub async fn single(
+    connection: &Rc<Connection>,
+    bucket: &Bucket,
+    guard: &Guard,
+    create: WatchCreateRequest,
+) -> Result<LocalBoxStream<'static, Result<WatchResponse>>> {
+    let request = WatchRequest {
+        create_request: Some(create),
+        ..WatchRequest::default()
+    };
+    let requests = iter([Ok(request)]).boxed_local();
+    let sent = begin(connection, bucket.clone(), guard.clone(), requests, Encoding::Protobuf).await?;
+    let decoded = sent.try_filter_map(async |Encoded { front, rest, events }| {
+        let response = WatchResponse::decode(Bytes::from([front, rest.into(), events.concat()].concat()))?;
+        Ok((!response.created || response.canceled).then_some(response))
+    });
+    Ok(decoded.boxed_local())
+}
+
+async fn begin(
     connection: &Rc<Connection>,
     bucket: Bucket,
     guard: Guard,
-    headers: &HeaderMap,
-    requests: Requests,
-) -> Result<Answer> {
-    let mut names = ["hasleader", "grpc-metadata-hasleader"].into_iter();
-    let requires_leader = names.any(|name| headers.get(name).is_some_and(|value| value == "true"));
-    let hub = hub_of(&bucket, requires_leader).await?;
+    requests: WatchRequests,
+    encoding: Encoding,
+) -> Result<Sent> {
+    let hub = hub_of(&bucket).await?;
     let signals = Rc::new(Signals {
-        requires_leader,
+        requires_leader: bucket.requires_leader(),
         ..Signals::default()
     });
     let id = hub.with(Hub::open);
@@ -84,53 +120,44 @@ pub async fn open(
         signals,
         held: Held::new(connection),
     });
-    let encoding = if requests.is_json() {
-        Encoding::Json
-    } else {
-        Encoding::Protobuf
-    };
-    let sent = Sent {
+    Ok(Sent {
         task: spawn_local(Rc::clone(&watching).run(guard, requests)).abort_handle(),
         watching,
         encoding,
         turn_bytes: 0,
-    };
-    Ok(Answer::Stream(sent.boxed_local()))
+    })
 }
 
-async fn hub_of(bucket: &Bucket, requires_leader: bool) -> Result<Rc<EtcdHub>> {
+async fn hub_of(bucket: &Bucket) -> Result<Rc<EtcdHub>> {
     let hubs = &bucket.shard.etcd_hubs;
     if let Some(hub) = hubs.borrow().get(&bucket.id) {
         return Ok(Rc::clone(hub));
     }
-    let revision = summary(bucket, requires_leader).await?.revision;
+    let revision = summary(bucket).await?.revision;
     Ok(Rc::clone(match hubs.borrow_mut().entry(bucket.id) {
         Entry::Occupied(known) => known.into_mut(),
         Entry::Vacant(vacant) => {
             let share = MemoryShare::new(Arc::clone(&bucket.shard.shared.clients));
             let hub = vacant.insert(Rc::new(EtcdHub::after(revision, share)));
-            spawn_local(follow(bucket.for_node(), Rc::clone(hub)));
+            let mut bucket = bucket.for_node();
+            bucket.leader_wait = LeaderWait::UnlessCutOff;
+            spawn_local(follow(bucket, Rc::clone(hub)));
             hub
         }
     }))
 }
 
-/// True for a failure that a new leader, or less load, mends.
-fn is_passing(error: &Error) -> bool {
-    (error.code == Code::Unavailable && *error != REPLACED) || *error == Error::TOO_MANY_REQUESTS
-}
-
 /// The bucket's counters, also across an election. etcd's client gives its watches up at the error "no leader", and
 /// resumes them at another node after any other. So only a stream that requires a leader gets that one.
-async fn summary(bucket: &Bucket, requires_leader: bool) -> Result<Summary> {
-    let give_up_at = Instant::now() + SILENCE_MAX;
-    loop {
-        match bucket.summary().await {
-            Err(error) if is_passing(&error) && Instant::now() < give_up_at => sleep(AGAIN_AFTER).await,
-            Err(error) if is_passing(&error) && requires_leader => return Err(Error::NO_LEADER),
-            Err(error) if is_passing(&error) => return Err(Error::TIMED_OUT),
-            other => return other,
-        }
+async fn summary(bucket: &Bucket) -> Result<Summary> {
+    let call = Call {
+        job: Summary::job(),
+        is_serializable: false,
+    };
+    match bucket.call_patiently(call).await {
+        Err(error) if is_passing(&error) && bucket.requires_leader() => Err(Error::NO_LEADER),
+        Err(error) if is_passing(&error) => Err(Error::TIMED_OUT),
+        other => other?.decode(),
     }
 }
 
@@ -168,7 +195,7 @@ async fn follow(bucket: Bucket, hub: Rc<EtcdHub>) {
 }
 
 impl Watching {
-    async fn run(self: Rc<Self>, guard: Guard, requests: Requests) {
+    async fn run(self: Rc<Self>, guard: Guard, requests: WatchRequests) {
         let Err(error) = tokio::select! {
             biased;
             ended = self.follow_keys(&guard) => ended,
@@ -190,18 +217,17 @@ impl Watching {
     }
 
     /// Serves the client's requests. Its watches go on after the last one.
-    async fn serve(&self, mut requests: Requests) -> Result<Infallible> {
-        while let Some(request) = requests.next().await? {
-            let request = WatchRequest::decode(request)?;
+    async fn serve(&self, mut requests: WatchRequests) -> Result<Infallible> {
+        while let Some(request) = requests.try_next().await? {
             self.when(|hub| hub.has_room(self.id).then_some(())).await;
             if let Some(cancel) = request.cancel_request {
                 self.hub.with(|hub| hub.cancel(self.id, cancel.watch_id));
             } else if let Some(create) = request.create_request {
-                let bucket = summary(&self.bucket, self.signals.requires_leader).await?;
+                let bucket = summary(&self.bucket).await?;
                 self.hub.with(|hub| hub.create(self.id, &create, &bucket));
                 self.held.try_hold(self.hub.with(|hub| hub.held_bytes(self.id)))?;
             } else if request.progress_request.is_some() {
-                let bucket = summary(&self.bucket, self.signals.requires_leader).await?;
+                let bucket = summary(&self.bucket).await?;
                 self.hub.with(|hub| hub.ask_progress(self.id, &bucket));
             }
         }

@@ -77,11 +77,43 @@ fn a_load_copies_keys_with_their_revisions_and_leases() {
 }
 
 #[test]
-fn an_export_of_all_buckets_names_the_etcd_buckets_that_it_leaves_out() {
+fn an_export_has_a_snapshot_of_each_etcd_bucket_which_an_import_or_a_load_takes() {
     let cluster = of_nodes(1);
+    let mut client = Gateway::at(&cluster[0], "k8s");
+    client.ask("lease/grant", &json!({"ID": 7, "TTL": 9_000}));
+    client.ask("kv/put", &json!({"key": encoded("leased"), "lease": 7}));
+    let last = ["1", "2"].map(|value| client.put("a", value))[1];
+    let then = client.kvs(0);
+    run(&cluster, "bucket set k8s --history 2h");
     let folder = cluster.dir.path().join("export");
-    let summary = run(&cluster, &format!("export --all {}", folder.display()));
-    assert_eq!(summary["left_out"], json!(["k8s"]));
-    run(&cluster, &format!("import --all {}", folder.display()));
-    assert_has(&refused(&cluster, "export k8s"), "etcd's API");
+    let file = folder.join("k8s.db");
+    let import = format!("import --all {}", folder.display());
+    assert_eq!(
+        run(&cluster, &format!("export --all {}", folder.display())),
+        json!({"records": 2})
+    );
+    assert_eq!(run(&cluster, &import), json!({"records": 0, "skipped": 2}));
+
+    run(&cluster, "bucket drop k8s --yes");
+    assert_eq!(run(&cluster, &import), json!({"records": 2}));
+    assert_eq!(cluster[0].json("/v1/buckets/k8s")["history"], 7_200);
+    assert_eq!(client.kvs(0), then);
+    assert!(client.put("b", "1") > last);
+    client.ask("lease/revoke", &json!({"ID": 7}));
+    assert_eq!(client.pairs(0), "a=2 b=1");
+
+    cluster.make_bucket("copy", ETCD);
+    let whole = std::fs::read(&file).expect("it is there");
+    std::fs::write(&file, &whole[..whole.len() - 5_000]).expect("written");
+    assert_has(
+        &refused(&cluster, &format!("load copy {}", file.display())),
+        "cut short",
+    );
+    run(&cluster, &format!("export k8s -o {}", file.display()));
+    assert_has(&refused(&cluster, &import), "of another export");
+    let packed = folder.join("k8s.db.gz");
+    run(&cluster, &format!("export k8s -o {}", packed.display()));
+    run(&cluster, &format!("load copy {}", packed.display()));
+    assert_eq!(Gateway::at(&cluster[0], "copy").kvs(0), client.kvs(0));
+    assert_has(&refused(&cluster, "bucket set strong --history 2h"), "'api' etcd");
 }

@@ -2,6 +2,7 @@
 
 mod access;
 mod data;
+mod elections;
 mod ports;
 
 use std::time::Duration;

@@ -84,6 +84,40 @@ fn the_members_are_listed_with_their_ports_and_a_status_names_the_leader_while_a
     );
 }
 
+#[test]
+#[ignore = "takes seconds: cargo xtask ci tests"]
+fn the_last_node_answers_serializable_reads_and_refuses_those_that_require_a_leader() {
+    let mut cluster = of_nodes(3);
+    let mut client = Gateway::at(&cluster[0], "k8s");
+    let keys = ["a", "b", "c", "d"];
+    let revision = keys.map(|key| client.put(key, &"x".repeat(600_000)))[3];
+    let [leader, first, second] = cluster.roles("k8s");
+    let mut client = Gateway::at(&cluster[first], "k8s");
+    let mut request = all_at(0);
+    request["serializable"] = true.into();
+    let mut has_all = || client.ask("kv/range", &request)["count"] == "4";
+    eventually("the node has all keys", Duration::from_secs(20), &mut has_all);
+    cluster[leader].kill();
+    cluster[second].kill();
+    // The node's records get older than other stale reads may be.
+    for _ in 0..3 {
+        assert_has(&client.refusal("kv/range", &all_at(0)), "no leader");
+    }
+    let mut marked = Http::connect(&address(&cluster[first], "k8s")).expect("open");
+    let headers = [("grpc-metadata-hasleader", "true")];
+    let answer = marked.send("POST", "/v3/watch", &headers, b"{}").expect("an answer");
+    assert_has(&answer.expect(503).text(), "no leader");
+    for (revision, limit) in [(0, 0), (revision, 4)] {
+        request["revision"] = revision.into();
+        request["limit"] = limit.into();
+        assert_eq!(client.post("kv/range", &request).1["kvs"][3]["key"], encoded("d"));
+    }
+    assert_has(
+        &client.ask("maintenance/status", &json!({}))["errors"].to_string(),
+        "no leader",
+    );
+}
+
 /// The Python client `etcd3gw` parses each chunk alone, and its watch ends without an error if that fails.
 #[test]
 fn each_response_of_a_watch_at_the_gateway_is_one_chunk() {

@@ -29,7 +29,7 @@ const TABLE: [(&str, &str); 9] = [
     ("rwbma", "showBucket"),
     (
         "rwba",
-        "getValue listSortKeys listKeys inspect exportRecords exportRecord watch redis",
+        "getValue listSortKeys listKeys inspect exportRecords exportRecord dumpEtcd watch redis",
     ),
     ("wba", "putValue deleteValue acquireLock renewLock releaseLock"),
     ("ba", "importRecord importRecords loadEtcd putBucket dropBucket"),

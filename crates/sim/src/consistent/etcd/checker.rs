@@ -14,7 +14,7 @@ use crate::checkers::Violation;
 use crate::consistent::checkers::feed_space::has_majority_had_room;
 use crate::consistent::checkers::raft::{RaftChecker, voters_of};
 use crate::consistent::etcd::history::{Added, History};
-use crate::consistent::etcd::request::{Request, call_in};
+use crate::consistent::etcd::request::{Request, call_in, is_in_steps};
 use crate::excuses::Excuse;
 use crate::setup::consistent::DRIFT_PPM_MAX;
 use crate::world::World;
@@ -172,7 +172,14 @@ impl Checker {
     /// True if an error follows from the requests alone, without any fault.
     pub(super) fn expects(&self, call: usize, error: &Error) -> bool {
         let may_be_gone = |id: &i64| self.ended_us.contains_key(id) || !self.kept_until_us.contains_key(id);
+        let is_deleting =
+            |(call, sent): (usize, &Sent)| matches!(sent.request, Request::Delete(_)) && is_in_steps(call);
         match &self.sent[call].request {
+            Request::Put { .. } | Request::Revoke(_) | Request::Compact(_) | Request::Delete(_)
+                if *error == Error::DELETING =>
+            {
+                self.sent.iter().enumerate().any(is_deleting)
+            }
             Request::Put { lease: id, .. } | Request::Revoke(id) => *error == Error::LEASE_NOT_FOUND && may_be_gone(id),
             Request::Range { revision, .. } => *error == Error::COMPACTED && *revision < self.compacted,
             Request::Compact(_) => *error == Error::COMPACTED,
@@ -214,7 +221,7 @@ impl Checker {
                 let response: DeleteRangeResponse = decoded(reply);
                 let before = history.range_at(revision - i64::from(response.deleted > 0), range);
                 history.range_at(revision, range).is_empty()
-                    && response.prev_kvs == before
+                    && (response.prev_kvs == before || is_in_steps(call))
                     && response.deleted == before.len() as i64
             }
             Request::Range {

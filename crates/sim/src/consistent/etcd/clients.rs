@@ -1,11 +1,13 @@
 //! The simulated clients of an etcd bucket. Each has one request under way, and sends its jobs as a node's port does.
 
 use std::collections::BTreeMap;
+use std::ops::ControlFlow::{Break, Continue};
 
+use prost::Message;
 use torc_core::base::id::RequestId;
 use torc_core::model::command::{self, Command, Options};
 use torc_core::model::outcome::{Certainty, Outcome};
-use torc_etcd::client::{self, Ranging, RangingStep};
+use torc_etcd::client::{self, Deleting, Ranging, RangingStep};
 use torc_etcd::protocol::keys::successor;
 use torc_etcd::protocol::messages::kv::RangeResponse;
 use torc_etcd::protocol::methods::Method;
@@ -14,7 +16,7 @@ use torc_txn::Job;
 
 use crate::checkers::Violation;
 use crate::consistent::etcd::checker::Checker;
-use crate::consistent::etcd::request::{Request, draw_key, draw_range};
+use crate::consistent::etcd::request::{Request, draw_key, draw_range, is_in_steps};
 use crate::consistent::etcd::watcher::{Purpose, Watcher};
 use crate::consistent::history::call::{Call, Shape};
 use crate::consistent::run::workload::WATCHER;
@@ -35,13 +37,20 @@ const WAIT_MS: u64 = 500;
 pub(super) enum Open {
     Call {
         call: usize,
-        ranging: Option<Ranging>,
+        jobs: Jobs,
     },
     Watch {
         watcher: usize,
         connection: u64,
         purpose: Purpose,
     },
+}
+
+/// What makes the jobs of a request.
+pub(super) enum Jobs {
+    One,
+    Range(Ranging),
+    Deletion(Deleting),
 }
 
 pub(crate) struct EtcdClients {
@@ -138,9 +147,20 @@ impl EtcdClients {
     pub(super) fn send(&mut self, host: usize, request: Request, world: &mut World) -> Option<RequestId> {
         let call = self.checker.begin(request.clone(), world.now_us);
         let (method, bytes) = request.encode(call);
-        let ranging = (method == Method::Range).then(|| Ranging::new(&bytes).expect("it is valid"));
-        let single = || client::Call::of(method, &bytes).expect("it is valid");
-        let job = ranging.as_ref().map_or_else(single, Ranging::call).job;
+        let (job, jobs) = match method {
+            Method::Range => {
+                let mut ranging = Ranging::new(&bytes).expect("it is valid");
+                if is_in_steps(call) {
+                    ranging.measure_above(0);
+                }
+                (ranging.call().job, Jobs::Range(ranging))
+            }
+            Method::DeleteRange if let Some(mut deleting) = Deleting::new(&bytes).expect("it is valid") => {
+                deleting.set_step_keys(1);
+                (deleting.call().job, Jobs::Deletion(deleting))
+            }
+            _ => (client::Call::of(method, &bytes).expect("it is valid").job, Jobs::One),
+        };
         let shape = if job.may_write() {
             Shape::Transaction(None)
         } else {
@@ -151,7 +171,7 @@ impl EtcdClients {
             ..Call::new(call, host, shape, world.now_us)
         });
         let id = submit(host, job, 0, world)?;
-        self.open.insert(id, Open::Call { call, ranging });
+        self.open.insert(id, Open::Call { call, jobs });
         Some(id)
     }
 
@@ -204,7 +224,7 @@ impl EtcdClients {
             other => panic!("a call is answered with {other:?}"),
         };
         match self.open.remove(&id).expect("only these clients ask") {
-            Open::Call { call, ranging } => self.end_call(id, call, ranging, reply, is_unknown, world),
+            Open::Call { call, jobs } => self.end_call(id, call, jobs, reply, is_unknown, world),
             Open::Watch {
                 watcher,
                 connection,
@@ -230,27 +250,39 @@ impl EtcdClients {
         &mut self,
         id: RequestId,
         call: usize,
-        ranging: Option<Ranging>,
-        mut reply: Result<Reply, Error>,
+        mut jobs: Jobs,
+        reply: Result<Reply, Error>,
         is_unknown: bool,
         world: &mut World,
     ) -> Result<(), Violation> {
         let host = self.calls[call].host;
-        if let Some(mut ranging) = ranging {
-            reply = match ranging.on_reply(reply) {
-                Ok(RangingStep::Continue) => {
-                    let next = submit(host, ranging.call().job, 0, world);
-                    let ranging = Some(ranging);
-                    self.open.extend(next.map(|id| (id, Open::Call { call, ranging })));
-                    return Ok(());
-                }
+        let next = match &mut jobs {
+            Jobs::One => reply.map(Break),
+            Jobs::Deletion(deleting) => {
+                (deleting.on_reply(reply)).map(|end| end.map_or(Continue(deleting.call()), Break))
+            }
+            Jobs::Range(ranging) => match ranging.on_reply(reply) {
+                Ok(RangingStep::Continue) => Ok(Continue(ranging.call())),
                 Ok(RangingStep::Done { revision, response }) => {
+                    let measured = ranging.measured().map(|(_, bytes)| bytes);
+                    if measured.is_some_and(|bytes| bytes != response.encoded_len() as u64) {
+                        return Violation::new("ranges", format!("{response:?} was measured as {measured:?} bytes"));
+                    }
                     self.note_page(call, revision, &response);
-                    Ok(Reply::new(revision, &response))
+                    Ok(Break(Reply::new(revision, &response)))
                 }
                 Err(error) => Err(error),
-            };
-        }
+            },
+        };
+        let reply = match next {
+            Ok(Continue(next)) => {
+                let id = submit(host, next.job, 0, world);
+                self.open.extend(id.map(|id| (id, Open::Call { call, jobs })));
+                return Ok(());
+            }
+            Ok(Break(reply)) => Ok(reply),
+            Err(error) => Err(error),
+        };
         self.calls[call].about += &format!(" => {reply:?}");
         match reply {
             Ok(reply) => {
@@ -262,7 +294,7 @@ impl EtcdClients {
                     && (!world.setup.is_calm() || world.is_removed(host));
                 if !is_of_fault && !self.checker.expects(call, &error) {
                     return Violation::new("availability", format!("nothing explains {}", self.calls[call]));
-                } else if !is_unknown {
+                } else if !is_unknown && error != Error::TIMED_OUT {
                     self.checker.on_refused(call)?;
                 }
             }

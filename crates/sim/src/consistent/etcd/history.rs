@@ -28,6 +28,10 @@ pub(super) struct History {
     events: Vec<Vec<Event>>,
     /// The revision up to which the bucket is compacted.
     pub floor: i64,
+    /// The revision that the bucket's state names.
+    shown: i64,
+    /// The changes that the steps of a deletion have written ahead of that revision, by their positions.
+    ahead: BTreeMap<(i64, u32), KeyValue>,
 }
 
 /// What one entry of the log has added.
@@ -42,6 +46,8 @@ impl History {
             keys: vec![Keys::new()],
             events: vec![Vec::new()],
             floor: 0,
+            shown: 1,
+            ahead: BTreeMap::new(),
         }
     }
 
@@ -64,19 +70,21 @@ impl History {
     }
 
     pub(super) fn add(&mut self, committed: &Committed) -> Result<Added, Violation> {
-        let mut changes = BTreeMap::new();
+        let mut changes = std::mem::take(&mut self.ahead);
+        let mut is_repeated = false;
         let mut ended_leases = Vec::new();
         let first = self.revision() + 1;
         if let Content::Data(data) = &committed.entry.content {
             let read = records::read_entry(data, |name, value| match value {
                 Some(value) if let Some(rest) = name.strip_prefix(VERSIONS) => {
                     let (position, kv) = version(rest, &value).expect("a version can be read");
-                    changes.insert(position, kv);
+                    is_repeated |= changes.insert(position, kv).is_some();
                 }
                 Some(value) if name == STATE => {
-                    // The floor follows the layout's version and the revision.
                     let mut reader = Reader::new(&value);
-                    self.floor = std::iter::from_fn(|| reader.number()).nth(2).expect("it has a floor") as i64;
+                    let [_layout, revision, floor] = std::array::from_fn(|_| reader.number().expect("it has more"));
+                    self.shown = revision as i64;
+                    self.floor = floor as i64;
                 }
                 None if let Some(id) = name.strip_prefix(LEASES).and_then(<[u8]>::first_chunk) => {
                     ended_leases.push(i64::from_be_bytes(*id));
@@ -85,6 +93,13 @@ impl History {
             });
             assert!(read.is_ok(), "a committed entry can be read");
         }
+        if is_repeated {
+            return Violation::new(
+                "revisions",
+                format!("two changes after revision {} have one position", first - 1),
+            );
+        }
+        self.ahead = changes.split_off(&(self.shown + 1, 0));
         for ((revision, index), kv) in changes {
             if index == 0 {
                 self.keys.push(self.keys_at(self.revision()).clone());

@@ -54,6 +54,11 @@ pub(super) fn draw_range(rng: &mut Rng) -> KeyRange {
     KeyRange::new(&start, &if is_empty { Bytes::new() } else { end })
 }
 
+/// True for a call whose deletion takes a job for each key, or whose range is measured after its first job.
+pub(super) fn is_in_steps(call: usize) -> bool {
+    call % 2 == 1
+}
+
 pub(super) fn value_of(call: usize) -> Bytes {
     call.to_string().into()
 }
@@ -85,7 +90,7 @@ impl Request {
                 let request = DeleteRangeRequest {
                     key: start,
                     range_end: end,
-                    prev_kv: true,
+                    prev_kv: !is_in_steps(call),
                 };
                 (Method::DeleteRange, request.encode_to_vec())
             }

@@ -20,7 +20,7 @@ use crate::model::causality::arbitrary::{
     bytes, client_context, expiry_moment, hlc, record, record_key, request_id, timestamp, value,
 };
 use crate::model::causality::{Record, codec};
-use crate::model::command::{Command, Options, Put, PutAction, PutContext, Target, Ttl, UpdateKey};
+use crate::model::command::{Command, LeaderWait, Options, Put, PutAction, PutContext, Target, Ttl, UpdateKey};
 use crate::model::key::RecordKey;
 use crate::model::keyspace::{Steps, UpdateReply};
 use crate::model::outcome::{Answered, Cause, Certainty, Failure, Outcome, Written};
@@ -81,6 +81,7 @@ fn options() -> impl Strategy<Value = Options> {
         by_key: false,
         is_bulk: false,
         is_continued: false,
+        leader_wait: LeaderWait::Usual,
         timeout_ms,
     })
 }

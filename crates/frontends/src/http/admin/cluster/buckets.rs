@@ -154,6 +154,9 @@ impl BucketChange {
         if settings.ttl_for == Some(TtlScope::All) && !cluster.has_feature(features::RELEASE_0_5) {
             return Err(Problem::bad_request(Flaw::TtlForNotUpgraded.to_string()));
         }
+        if settings.history.is_some_and(|it| it.0.is_some()) && !cluster.has_feature(features::RELEASE_0_5) {
+            return Err(Problem::bad_request(Flaw::HistoryNotUpgraded.to_string()));
+        }
         if self.from.is_some() && settings.api != Some(BucketApi::Etcd) {
             return Err(Problem::bad_request("'from' needs the 'api' etcd; leave it out"));
         }
@@ -266,6 +269,7 @@ impl BucketSettings {
             storage,
             ttl_seconds: self.ttl.map_or(old.ttl_seconds, |ttl| ttl.0),
             ttl_for: choice("ttl_for", &self.ttl_for, scopes, old.ttl_for)?,
+            history_seconds: self.history.map_or(old.history_seconds, |history| history.0),
             value_bytes_max: self.value_bytes_max.unwrap_or(old.value_bytes_max),
             siblings_max: self.siblings_max.unwrap_or(old.siblings_max),
             size: Size {

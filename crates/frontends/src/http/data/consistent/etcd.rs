@@ -1,16 +1,17 @@
-//! Etcd buckets at the HTTP port. It shows their keys and values, and takes the copy that `torc load` makes. All other
-//! writes come by etcd's API.
+//! Etcd buckets at the HTTP port. It shows and exports their keys and values, and takes the copy that `torc load`
+//! makes. All other writes come by etcd's API.
 
 use bytes::Bytes;
 use http::StatusCode;
+use serde_json::json;
 use torc_core::model::bucket::Bucket;
 use torc_core::model::seal::Seal;
-use torc_etcd::client::{Call, Page};
+use torc_etcd::client::{Call, Dump, Page};
 use torc_etcd::{Error, Reply};
 use torc_txn::kv::{Found, Listing};
 use torc_txn::{Job, Replies};
 
-use super::replies::{keys_page, value};
+use super::replies::{keys_page, sealed, value};
 use super::{Access, Conditions, KEYS_CURSOR, cursor};
 use crate::http::data::search::Search;
 use crate::http::reply::problem::{Code, Problem};
@@ -19,6 +20,9 @@ use crate::http::request::Request;
 use crate::http::request::headers::wants_json;
 use crate::http::request::query::Query;
 use crate::http::table::Endpoint;
+
+/// This label goes into the seal of a dump's cursor.
+const DUMP_CURSOR: &[u8] = b"TORC.ETCD";
 
 /// The kind of result that the request expects.
 #[derive(Debug)]
@@ -30,6 +34,8 @@ pub(crate) enum Awaited {
     /// A page of at most so many keys, with the seal of its cursor.
     Keys(u32, Seal, Option<Search>),
     Loaded,
+    /// A part of a dump, with the seal of its cursor.
+    Dumped(Seal),
 }
 
 /// `None` for a request that is planned as in any consistent bucket, and which the bucket then refuses.
@@ -57,6 +63,13 @@ pub(super) fn plan(
             )
         }
         Endpoint::LoadEtcd => (Call::of_load(&request.body).map_err(problem)?.job, Awaited::Loaded),
+        Endpoint::DumpEtcd => {
+            let seal = request.seals.of_bucket(&bucket.sealed_name()).over(DUMP_CURSOR);
+            (
+                Dump::job(cursor(&seal, query)?.unwrap_or_default()),
+                Awaited::Dumped(seal),
+            )
+        }
         _ => return Ok(None),
     }))
 }
@@ -80,6 +93,14 @@ impl Awaited {
             Self::Loaded => {
                 let revision = Reply::of(replies).map_err(problem)?.revision as u64;
                 (HttpReply::empty(StatusCode::NO_CONTENT), revision)
+            }
+            Self::Dumped(seal) => {
+                let Dump { part, next } = Dump::of(Reply::of(replies)).map_err(problem)?;
+                let mut document = json!({ "part": part.as_json() });
+                if let Some(next) = next {
+                    document["next"] = sealed(&next, seal).into();
+                }
+                (HttpReply::document(&document), part.revision as u64)
             }
             Self::Value { wants_json, conditions } => {
                 let mut page = Page::of(replies, 1).map_err(problem)?;
@@ -118,6 +139,7 @@ fn problem(error: Error) -> Problem {
             Code::ValueTooLarge,
             "a value is longer than the bucket allows; `torc bucket set --value-bytes-max` raises that",
         ),
+        Status::Unimplemented => Problem::new(Code::WrongMode, error.message),
         Status::FailedPrecondition => Problem::new(Code::PreconditionFailed, error.message),
         Status::Unavailable | Status::Internal | Status::DataLoss => Problem::new(Code::Unavailable, error.message),
         _ => Problem::bad_request(error.message),

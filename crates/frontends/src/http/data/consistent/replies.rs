@@ -227,11 +227,14 @@ pub(super) fn keys_page(
 }
 
 fn page<T>(listing: Listing<T>, seal: &Seal, item: impl Fn(T) -> Value) -> Value {
-    let next = listing
-        .next
-        .map(|cursor| URL_SAFE_NO_PAD.encode([&cursor[..], &seal.of(&cursor)[..]].concat()));
+    let next = listing.next.map(|cursor| sealed(&cursor, seal));
     let items: Vec<Value> = listing.items.into_iter().map(item).collect();
     json!({ "items": items, "next": next })
+}
+
+/// A cursor as clients get it.
+pub(super) fn sealed(cursor: &[u8], seal: &Seal) -> String {
+    URL_SAFE_NO_PAD.encode([cursor, &seal.of(cursor)[..]].concat())
 }
 
 fn key_item(key: &[u8]) -> Value {
