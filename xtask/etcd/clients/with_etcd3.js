@@ -23,10 +23,10 @@ async function main() {
   await first.wait();
   const second = client.election("boss").campaign("ben");
   const elected = second.wait();
-  assert.equal(await client.election("boss").getLeader(), "ana");
+  assert.equal(await client.election("boss").leader(), "ana");
   await first.resign();
   await elected;
-  assert.equal(await client.election("boss").getLeader(), "ben");
+  assert.equal(await client.election("boss").leader(), "ben");
   await second.resign();
   await watcher.cancel();
   client.close();
