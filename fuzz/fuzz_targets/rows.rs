@@ -5,6 +5,8 @@
 #[allow(dead_code, clippy::large_enum_variant)]
 #[path = "../../crates/cli/src/load/rows/mod.rs"]
 mod rows;
+#[path = "../../crates/cli/src/terminal/quoting.rs"]
+mod terminal;
 #[allow(dead_code)]
 #[path = "../../crates/cli/src/input/text.rs"]
 mod text;

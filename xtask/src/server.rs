@@ -199,6 +199,10 @@ impl Server {
         self.order("cluster wait")
     }
 
+    pub fn folder(&self) -> &Path {
+        &self.folder
+    }
+
     /// A port that was free at its start, and that no node of `torc dev` takes.
     pub fn spare_port(&self) -> u16 {
         self.base_port + 9

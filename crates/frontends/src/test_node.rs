@@ -148,6 +148,7 @@ impl TestNode {
         match op {
             StoreOp::Get { key, .. } => StoreReply::Record(self.records.0.get(&key).cloned()),
             StoreOp::Summarize(ask) => ask.reduce(self.store(ask.scan())),
+            StoreOp::ScanFronts(ask) => ask.reduce(self.store(ask.scan())),
             StoreOp::HashRange(ask) => ask.reduce(self.store(ask.scan())),
             StoreOp::Scan { range, records_max, .. } => {
                 let mut page = ScanPage::default();

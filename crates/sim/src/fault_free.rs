@@ -241,6 +241,7 @@ impl FaultFreeCluster {
             StoreOp::PutMeta(_) | StoreOp::ChangeLog(_) => StoreReply::Done,
             StoreOp::Scan { range, records_max, .. } => StoreReply::Page(scan(disk, &range, records_max as usize)),
             StoreOp::Summarize(ask) => ask.reduce(StoreReply::Page(scan(disk, &ask.range, ask.records_max as usize))),
+            StoreOp::ScanFronts(ask) => ask.reduce(StoreReply::Page(scan(disk, &ask.range, ask.records_max as usize))),
             StoreOp::HashRange(ask) => ask.reduce(StoreReply::Page(scan(disk, &ask.range, ask.records_max as usize))),
             StoreOp::ReadLog { .. } => StoreReply::Entries(Vec::new()),
             StoreOp::Scrub { .. } => StoreReply::Scrubbed(Scrubbed::default()),

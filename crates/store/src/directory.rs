@@ -11,7 +11,7 @@ use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicU32, Ordering};
 
 use rustix::fs::Access;
 
@@ -22,13 +22,18 @@ use crate::disk::errors::is_absent;
 use crate::disk::files::{create, is_displaced, is_shared, open, sync_ancestors, sync_parent};
 use crate::disk::missing::Missing;
 use crate::disk::replace::{move_aside, replace};
+use crate::values::file_name::FileName;
 use crate::wal::format::Salt;
 use crate::wal::recovery::is_named_as_segment;
 use crate::wal::reserve;
 
 /// The newest version of the on-disk format that this release reads and writes. A start replays the cluster group's
 /// log, so new rules of that group need a new format too, to which a directory must rise before it logs by them.
-pub const FORMAT: u32 = 8;
+pub const FORMAT: u32 = 9;
+/// The first format with value files.
+pub(crate) const VALUE_FILES_FORMAT: u32 = 9;
+/// The first format with apply markers.
+pub(crate) const MARKERS_FORMAT: u32 = 8;
 /// The format without apply markers. A directory begins with it, and keeps it as long as its node may have to go back
 /// to a release that knows no later one.
 const FIRST_FORMAT: u32 = 7;
@@ -44,6 +49,8 @@ pub(crate) const LOCK: &str = "lock";
 pub(crate) const STORE: &str = "store";
 /// The folders of the two LSM trees, within that of the tables.
 pub(crate) const TREES: [&str; 2] = ["records", "facts"];
+/// The folder of the value files, within that of the records. `lsm-tree` deletes names there that begin with `v`.
+pub(crate) const VALUES: &str = "long-values";
 /// The folders in which a salvage keeps its copies of the trees, within that of the tables.
 const SALVAGED_TREES: [&str; 3] = [
     "salvage.complete",
@@ -188,12 +195,13 @@ impl Directory {
     }
 }
 
-/// The format of an open directory. The node's thread asks for the newest, and the log's writer raises it.
+/// The format of an open directory. The node's thread asks for a later one, and the log's writer raises it.
 #[derive(Debug)]
 pub(crate) struct Format {
     dir: PathBuf,
-    is_wanted: AtomicBool,
-    is_raised: AtomicBool,
+    wanted: AtomicU32,
+    /// What the identity file durably names.
+    number: AtomicU32,
     /// Held while the identity file is replaced.
     writing: Mutex<()>,
 }
@@ -202,28 +210,28 @@ impl Format {
     pub(crate) fn new(dir: &Path, found: u32) -> Self {
         Self {
             dir: dir.to_owned(),
-            is_wanted: AtomicBool::new(false),
-            is_raised: AtomicBool::new(found == FORMAT),
+            wanted: AtomicU32::new(found),
+            number: AtomicU32::new(found),
             writing: Mutex::default(),
         }
     }
 
-    /// Asks for [`FORMAT`]. True once the identity file durably names it, so that older releases refuse the directory.
-    pub(crate) fn ask_for_newest(&self) -> bool {
-        self.is_wanted.store(true, Ordering::Relaxed);
-        self.is_raised.load(Ordering::Acquire)
+    /// Asks for a format. True once the identity file durably names it or a later one, so that older releases refuse
+    /// the directory.
+    pub(crate) fn ask_for(&self, format: u32) -> bool {
+        let has_it = self.number() >= format;
+        if !has_it {
+            self.wanted.fetch_max(format, Ordering::Relaxed);
+        }
+        has_it
     }
 
-    fn number(&self) -> u32 {
-        if self.is_raised.load(Ordering::Acquire) {
-            FORMAT
-        } else {
-            FIRST_FORMAT
-        }
+    pub(crate) fn number(&self) -> u32 {
+        self.number.load(Ordering::Acquire)
     }
 
     pub(crate) fn is_due(&self) -> bool {
-        self.is_wanted.load(Ordering::Relaxed) && !self.is_raised.load(Ordering::Acquire)
+        self.wanted.load(Ordering::Relaxed) > self.number()
     }
 
     /// Replaces the identity file atomically.
@@ -232,10 +240,11 @@ impl Format {
         let text = std::fs::read_to_string(self.dir.join(IDENTITY))?;
         let rest = without_sum(&text).and_then(|whole| whole.strip_prefix(BEGINNING)?.split_once('\n'));
         let (_, rest) = rest.ok_or_else(|| io::Error::other("the identity file is damaged"))?;
-        write_identity(&self.dir.join(RAISED), FORMAT, rest)?;
+        let wanted = self.wanted.load(Ordering::Relaxed);
+        write_identity(&self.dir.join(RAISED), wanted, rest)?;
         std::fs::rename(self.dir.join(RAISED), self.dir.join(IDENTITY))?;
         File::open(&self.dir)?.sync_all()?;
-        self.is_raised.store(true, Ordering::Release);
+        self.number.store(wanted, Ordering::Release);
         Ok(())
     }
 }
@@ -414,6 +423,9 @@ fn own_files(dir: &Path) -> Result<Vec<PathBuf>, OpenError> {
     for tree in TREES.into_iter().chain(SALVAGED_TREES) {
         let tree = tables_dir(dir).join(tree);
         files.extend(paths_in(&tree, is_of_manifest)?);
+        files.extend(paths_in(&tree.join(VALUES), |path| {
+            FileName::parse(name_of(path)).is_some()
+        })?);
         for folder in ["tables", "blobs"] {
             files.extend(paths_in(&tree.join(folder), |path| is_number(name_of(path)))?);
         }

@@ -2,7 +2,7 @@
 //! storage key, a *fact* is a piece of the node's `metadata`, and a *merge* is a compaction. In reading order:
 //!
 //! 1. **Write-ahead log**, `wal`: every `commit` goes here first, as do Raft logs. Memtables map names into it.
-//! 2. **Sorted tables**: `tables`. `reads` try the cache in `memory`, then the memtables, then the tables.
+//! 2. **Sorted tables**: `tables`, with long `values` beside them. `reads` try `memory`, the memtables, the tables.
 //! 3. **Flush and compaction**: `maintenance`, which also reserves disk space for them.
 //! 4. **Recovery.** At startup: `directory`, `wal/recovery`, `boot`. From corruption: `damage`.
 //! 5. `store` joins the parts, and starts the threads.
@@ -23,13 +23,14 @@ mod reads;
 mod shared;
 mod store;
 mod tables;
+mod values;
 mod wal;
 
 pub use api::completions::Completions;
 pub use api::error::OpenError;
 pub use api::missing_files::{FilesState, MissingFiles};
 pub use api::options::{Budget, FsyncFault, StoreOptions};
-pub use api::stats::{SYNC_BUCKET_BOUNDS_US, StoreStats};
+pub use api::stats::{SYNC_BUCKET_BOUNDS_US, StoreStats, Upkeep};
 pub use base::priority::give_way;
 pub use damage::salvage::salvage;
 pub use damage::start_paths::start_paths;

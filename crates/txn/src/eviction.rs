@@ -243,7 +243,7 @@ async fn least_wanted(tx: &Tx, eviction: Eviction, sample_keys: u64) -> Victims 
         let used = state.uses.of(state.root.hash(key));
         let last = used.revision.max(head.renewal.unwrap_or(head.revision));
         // A key that alone exceeds the size must be evicted in any case, so it goes first.
-        let fits = (key.len() + head.body.len()) as u64 <= state.bytes_max();
+        let fits = (key.len() + head.value_bytes()) as u64 <= state.bytes_max();
         match eviction {
             Eviction::AllKeysLru | Eviction::VolatileLru => (fits, 0, last),
             Eviction::AllKeysLfu | Eviction::VolatileLfu => (fits, used.count, last),

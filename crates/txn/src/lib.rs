@@ -57,6 +57,7 @@ pub use state::table::cache::{TableCache, TableUsage};
 pub use tx::Tx;
 pub use tx::heads::Heads;
 pub use tx::steady_calendar::SteadyDate;
+pub use tx::strings::StringEditor;
 pub use tx::sweep_tasks::SweepTask;
 pub use tx::walk::Walk;
 

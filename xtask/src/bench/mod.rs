@@ -25,7 +25,7 @@ use self::measuring::load::Generator;
 pub use self::options::Options;
 use self::options::Part;
 pub use self::parts::etcd::build as build_etcd;
-use self::parts::{counts, etcd, level, merging, security, single, size, upkeep, ycsb};
+use self::parts::{counts, etcd, level, merging, overwrites, security, single, size, upkeep, ycsb};
 use self::results::Results;
 use crate::server;
 
@@ -129,6 +129,7 @@ fn measure(bench: &Bench, results: &mut Results) -> anyhow::Result<()> {
             Part::Watches => etcd::watches::measure(bench, disks, &mut results.watches)?,
             Part::Security => results.security = Some(security::measure(root, bench, bench.before.as_deref())?),
             Part::Size => size::measure(bench, disks, &mut results.size)?,
+            Part::Overwrites => overwrites::measure(bench, disks, &mut results.overwrites)?,
             Part::Counts => counts::measure(bench, &mut results.counts)?,
         }
     }

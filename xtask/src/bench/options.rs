@@ -37,7 +37,8 @@ pub struct Options {
     /// An older `torc`. It replaces the other stores in single and ycsb, and is added in security.
     #[arg(long, value_name = "FILE")]
     pub(super) before: Option<PathBuf>,
-    /// The other stores in single, ycsb and counts; with no name, none [default: all, or none with --before].
+    /// The other stores in single, ycsb, overwrites and counts; with no name, none [default: all, or none with
+    /// --before].
     #[arg(long, value_enum, value_delimiter = ',', num_args = 0..)]
     against: Option<Vec<Rival>>,
     /// The rows of single [default: all].
@@ -55,7 +56,7 @@ pub struct Options {
     /// Commands that a connection sends at once in single, ycsb and merging.
     #[arg(long, value_delimiter = ',', default_value = "1,16", value_parser = value_parser!(u64).range(1..))]
     pub(super) pipelines: Vec<u64>,
-    /// Multiplies the keys and elements of single, etcd, ycsb, upkeep, merging and counts.
+    /// Multiplies the keys and elements of single, etcd, ycsb, upkeep, merging, overwrites and counts.
     #[arg(long, value_name = "FACTOR", default_value_t = 1.0, value_parser = positive)]
     scale: f64,
     /// Writes a second at which etcd's latency is compared [default: half of what the slowest side reaches], and keys
@@ -110,6 +111,8 @@ pub(super) enum Part {
     /// One node with a hundred million keys, a cluster with twenty million, and an etcd bucket of 10 GB. Only `--only`
     /// runs it.
     Size,
+    /// One node with 20 GB of long values that are overwritten twice, against Kvrocks. Only `--only` runs it.
+    Overwrites,
     /// Instructions, cache misses, allocations and logged bytes, under callgrind. Only `--only` runs it.
     Counts,
 }
@@ -196,7 +199,7 @@ pub struct SizeOptions {
     /// Megabytes in the etcd bucket of the part `size`, which needs four times as much disk; 0 leaves it out.
     #[arg(long, default_value_t = 10_000)]
     pub etcd_megabytes: u64,
-    /// The memory of each node in the part `size`, with its page cache.
+    /// The memory of each node in the parts `size` and `overwrites`, with its page cache.
     #[arg(long, value_name = "MIB", default_value_t = 1_024, value_parser = value_parser!(u64).range(128..1 << 30))]
     pub node_memory: u64,
 }
@@ -276,7 +279,7 @@ impl Options {
     pub(super) fn wants(&self, part: Part) -> bool {
         // The other parts have nothing of Redis's to be checked against.
         let is_possible = !self.self_check || part == Part::Single;
-        let is_usual = !matches!(part, Part::Size | Part::Counts | Part::Restarts);
+        let is_usual = !matches!(part, Part::Size | Part::Overwrites | Part::Counts | Part::Restarts);
         is_possible && self.only.map_or(is_usual, |only| only == part)
     }
 

@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use serde::Serialize;
 
 use super::measuring::load::Disk;
-use super::parts::{counts, etcd, level, merging, security, single, size, upkeep, ycsb};
+use super::parts::{counts, etcd, level, merging, overwrites, security, single, size, upkeep, ycsb};
 
 /// All that was measured, as written to the JSON file.
 #[derive(Debug, Default, Serialize)]
@@ -40,6 +40,8 @@ pub struct Results {
     pub security: Option<security::Costs>,
     /// Far more keys than memory holds.
     pub size: Option<size::Size>,
+    /// Long values under overwrites.
+    pub overwrites: Option<overwrites::Overwrites>,
     /// Instructions, cache misses, allocations and logged bytes.
     pub counts: Option<counts::Counts>,
 }
@@ -91,6 +93,9 @@ pub fn markdown(results: &Results) -> String {
     }
     if let Some(size) = &results.size {
         size.append(&mut text);
+    }
+    if let Some(overwrites) = &results.overwrites {
+        overwrites.append(&mut text);
     }
     if let Some(counts) = &results.counts {
         counts.append(&mut text);

@@ -23,17 +23,20 @@ pub enum Moment {
     /// A segment of the write-ahead log is begun or released.
     Segment,
     Compaction,
+    /// A value file is being rewritten.
+    Cleaning,
     /// Any moment, and again while the nodes recover from that cut.
     Recovery,
 }
 
 impl Moment {
-    pub const ALL: [Self; 6] = [
+    pub const ALL: [Self; 7] = [
         Self::Any,
         Self::Flush,
         Self::Manifest,
         Self::Segment,
         Self::Compaction,
+        Self::Cleaning,
         Self::Recovery,
     ];
 
@@ -45,6 +48,7 @@ impl Moment {
             Self::Any | Self::Recovery => Ok(()),
             Self::Flush => await_writes(&thread_of(node, "torc-flusher")?, bytes),
             Self::Compaction => await_writes(&thread_of(node, "torc-merger")?, bytes),
+            Self::Cleaning => await_writes(&thread_of(node, "torc-cleaner")?, 0),
             Self::Manifest => await_other_names(&node.dir.join("store/tables/records")),
             Self::Segment => await_other_names(&node.dir.join("store/log")),
         };

@@ -11,7 +11,6 @@ use torc_core::base::features;
 use torc_core::base::id::BucketId;
 use torc_core::cluster::Cluster;
 use torc_core::cluster::backups::{Job, JobKind, Task};
-use torc_core::model::bucket::{Bucket, Conflict, TtlFor};
 use torc_core::model::quorum::QuorumSize;
 
 use crate::error::{Error, Result, unknown_job};
@@ -159,7 +158,7 @@ impl BackupPlan {
         let access = if key.is_some() { cluster.access() } else { None };
         let partial = partial_buckets(job);
         let mut manifest = Manifest {
-            version: Manifest::version_for(features_needed(cluster, &partial)),
+            version: Manifest::version_for(cluster.features()),
             path: format!("{}/{}.manifest", to.folder, to.id),
             cluster: self.cluster_name.clone(),
             began_ms: job.began_ms,
@@ -232,19 +231,6 @@ impl BackupPlan {
             .await;
         Ok(())
     }
-}
-
-/// The cluster's features, without release 0.5.0 if nothing in the backup needs it. Then a cluster whose upgrade is
-/// held can restore it.
-fn features_needed(cluster: &Cluster, partial: &BTreeSet<u32>) -> u64 {
-    let is_new = |bucket: &Bucket| {
-        let has_new_setting = bucket.ttl_for == TtlFor::All || bucket.history_seconds.is_some();
-        bucket.conflict == Conflict::Merge || has_new_setting || bucket.has_new_quota()
-    };
-    if partial.is_empty() && !cluster.buckets().any(|(bucket, _)| is_new(bucket)) {
-        return cluster.features() & !features::RELEASE_0_5;
-    }
-    cluster.features()
 }
 
 /// The buckets that some copying task has read in one data centre alone.

@@ -2,11 +2,14 @@
 //! here. Only keys and values that go to a pipe or a file stay exactly as they are.
 
 pub mod progress;
+mod quoting;
 
 use std::io::{ErrorKind, IsTerminal, Write};
 
 use serde_json::Value;
 use torc_host::escaping::{escaped, one_line, plain_lines};
+
+pub use self::quoting::quoted;
 
 /// Prints lines of our own making on standard output. JSON keeps its meaning, because the escapes are JSON's.
 pub fn print_line(text: &str) {
@@ -49,14 +52,5 @@ pub fn shown(value: &Value) -> String {
         Value::Null => "-".to_owned(),
         Value::String(text) => one_line(text),
         other => one_line(other.to_string()),
-    }
-}
-
-/// The user's text in a message.
-pub fn quoted(text: &str) -> String {
-    const CHARACTERS_MAX: usize = 60;
-    match text.char_indices().nth(CHARACTERS_MAX) {
-        Some((end, _)) => format!("'{}…'", &text[..end]),
-        None => format!("'{text}'"),
     }
 }

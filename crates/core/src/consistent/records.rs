@@ -10,10 +10,10 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use torc_txn::Name;
 use torc_txn::codec::take_change;
 #[doc(hidden)]
 pub use torc_txn::names::is_name;
+use torc_txn::{Database, Name};
 
 use crate::base::cursor::Malformed;
 use crate::base::id::{BucketId, Token};
@@ -21,6 +21,7 @@ use crate::base::limits::PULL_BYTES_MAX;
 use crate::model::bucket::{Durability, StorageClass};
 use crate::model::causality::{Payload, Record};
 use crate::model::key::RecordKey;
+use crate::model::outline::ScanFronts;
 use crate::model::storage::{Apply, Direction, Range, ScanPage, StoreError, StoreOp, StoreReply, Write};
 use crate::site::Site;
 
@@ -117,8 +118,14 @@ fn range_of(bucket: BucketId, (start, end): (Bytes, Bytes)) -> Range {
 }
 
 /// Asks the store for the page that a job wants.
-pub(crate) fn scan_names(bucket: BucketId, range: &torc_txn::Range, site: &mut Site) -> Token {
+pub(crate) fn scan_names(bucket: BucketId, range: &torc_txn::Range, database: &Database, site: &mut Site) -> Token {
     let bounds = [&range.start, &range.end].map(|name| key_of(bucket, name).to_bytes());
+    if database.needs_only_fronts() {
+        return site.ask_store(StoreOp::ScanFronts(Box::new(ScanFronts {
+            range: range_of(bucket, bounds.into()),
+            records_max: range.records_max,
+        })));
+    }
     site.ask_store(StoreOp::Scan {
         range: range_of(bucket, bounds.into()),
         direction: range.direction,

@@ -8,6 +8,7 @@ use crate::base::mutants::{Mutant, active};
 use crate::model::bucket::StorageClass;
 use crate::model::causality::codec;
 use crate::model::key::RecordKey;
+use crate::model::outline::Outline;
 use crate::model::storage::{Direction, Range, ScanPage, StoreOp, StoreReply};
 
 /// A record's weight, the size by which budgets count it, is about this many bytes more than its stored form.
@@ -79,6 +80,12 @@ impl HashRange {
         StoreReply::Page(hasher.finish(page.next))
     }
 
+    /// True if the answer may have whole records.
+    #[must_use]
+    pub fn needs_records(&self) -> bool {
+        self.held.is_some()
+    }
+
     fn is_wanted(&self, hash: u128) -> bool {
         let is_lacking = |held: &Vec<u64>| held.binary_search(&fingerprint(hash)).is_err();
         self.held.as_ref().is_some_and(is_lacking) && !active(Mutant::FingerprintIgnored)
@@ -121,6 +128,12 @@ impl<'a> PageHasher<'a> {
         }
         self.page.hashed_weight += stored.len() as u64 + WEIGHT_BYTES;
         self.page.hashes.push((key, hash));
+    }
+
+    /// Like [`Self::add`], unless the request [needs records](HashRange::needs_records).
+    pub fn add_outline(&mut self, name: &[u8], outline: Outline<'_>) {
+        self.page.hashed_weight += outline.bytes as u64 + WEIGHT_BYTES;
+        (self.page.hashes).extend(RecordKey::from_bytes(name).map(|key| (key, outline.hash)));
     }
 
     /// `next` is where the next page begins.

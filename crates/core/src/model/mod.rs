@@ -8,6 +8,7 @@ pub mod hashes;
 pub mod key;
 pub mod keyspace;
 pub mod outcome;
+pub mod outline;
 pub(crate) mod question;
 pub mod quorum;
 pub mod read;

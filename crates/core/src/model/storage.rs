@@ -8,7 +8,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-pub use torc_txn::codec::take_number;
+pub use torc_txn::codec::{put_number, take_number};
 pub use torc_txn::{Direction, TableUsage};
 
 use crate::base::id::{BucketId, Epoch, GroupId, NodeId, PartitionId, Place};
@@ -18,6 +18,7 @@ use crate::model::bucket::{Durability, StorageClass};
 use crate::model::causality::{Record, codec};
 use crate::model::hashes::HashRange;
 use crate::model::key::RecordKey;
+use crate::model::outline::ScanFronts;
 use crate::model::summary::{Summarize, Summary};
 
 /// One write of one key: the whole new record, or that there is none any more.
@@ -78,6 +79,8 @@ pub enum StoreOp {
     Summarize(Box<Summarize>),
     /// A scan whose page has the hashes of its records.
     HashRange(Box<HashRange>),
+    /// A scan whose values are cut short.
+    ScanFronts(Box<ScanFronts>),
     /// Write all or nothing. `Synced`: answered once durable. `Buffered`: answered once applied. Commits are applied
     /// and become durable in the order in which they were asked for.
     Commit {

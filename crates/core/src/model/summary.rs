@@ -18,6 +18,7 @@ use crate::model::bucket::StorageClass;
 use crate::model::causality::{FieldFilter, Record, Writes, codec};
 use crate::model::key::{FIELD_PREFIX, RecordKey};
 use crate::model::keyspace::listed::listed_as;
+use crate::model::outline::{LONG_BYTES, Outline};
 use crate::model::storage::{Direction, Range, ScanPage, StoreOp, StoreReply};
 
 /// What comes with the digest. The records of a summary have empty values, and must never be stored.
@@ -115,6 +116,8 @@ pub struct Summarizer<'a> {
     ask: &'a Summarize,
     page: ScanPage,
     digest: Hasher,
+    /// The buffer for hashing long records.
+    hashed: Vec<u8>,
     counted: u32,
     /// For a count: the records of the latest key.
     latest: Vec<(RecordKey, Record)>,
@@ -131,6 +134,7 @@ impl<'a> Summarizer<'a> {
             ask,
             page: ScanPage::default(),
             digest: Hasher::new(),
+            hashed: Vec::new(),
             counted: 0,
             latest: Vec::new(),
             head: None,
@@ -150,6 +154,17 @@ impl<'a> Summarizer<'a> {
 
     /// Takes the next record of the page.
     pub fn add(&mut self, name: &[u8], stored: &[u8]) {
+        self.take(name, stored, None);
+    }
+
+    /// Has the same effect as [`Self::add`] of the whole record.
+    pub fn add_outline(&mut self, name: &[u8], outline: Outline<'_>) {
+        self.take(name, outline.form, Some(outline.hash));
+    }
+
+    /// The digest takes a long record by its Merkle hash, which its outline has. Release 0.4.0 takes all its bytes, so
+    /// its digest differs, and the coordinator merges the replicas' keys.
+    fn take(&mut self, name: &[u8], stored: &[u8], mut hash: Option<u128>) {
         if self.skips(name) {
             return;
         }
@@ -161,14 +176,14 @@ impl<'a> Summarizer<'a> {
         if self.ask.is_cleared(&key, &record) {
             return;
         }
-        self.hash(
-            name,
-            if active(Mutant::SummaryOfNamesAlone) {
-                &[]
-            } else {
-                stored
-            },
-        );
+        if stored.len() >= LONG_BYTES {
+            hash = codec::stored_hash(&key, stored, &mut self.hashed).ok();
+        }
+        match hash {
+            _ if active(Mutant::SummaryOfNamesAlone) => self.hash(name, &[]),
+            Some(hash) => self.hash(name, &hash.to_le_bytes()),
+            None => self.hash(name, stored),
+        }
         if self.ask.detail.of_digest() == Detail::FirstFieldsDigest {
             self.note_lasting(&key, &record);
         }

@@ -54,6 +54,7 @@ impl Cluster {
             StoreOp::Get { key, .. } if disk.is_damaged(&key) => StoreReply::Failed(StoreError::Damaged),
             StoreOp::Get { key, .. } => StoreReply::Record(disk.records.get(&key).cloned()),
             StoreOp::Summarize(ask) => ask.reduce(self.store(id, ask.scan())),
+            StoreOp::ScanFronts(ask) => ask.reduce(self.store(id, ask.scan())),
             StoreOp::HashRange(ask) => {
                 self.hashed_pages += 1;
                 ask.reduce(self.store(id, ask.scan()))

@@ -236,6 +236,9 @@ table! {
         alert "TorcDiskSlow" after "5m":
         "the node's syncs are slow",
         "Look at the disk, and at what else uses it.";
+    WRITES_SLOWED = "writes_slowed", Notice, Node, "operations/overload.md#slowed-writes":
+        "writes come faster than the store's flushes, compactions or cleaning can follow, so it holds them back",
+        "Nothing, during a bulk load. If it lasts, add nodes, or give this one a faster disk or more processors.";
     DISK_ERRORS = "disk_errors", Warning, Node, "operations/recovery.md#io-errors",
         alert "TorcDiskReadsFail" after "0m":
         "the node's disk has returned I/O errors within the last hour, or has corrupted the write-ahead log",

@@ -80,7 +80,7 @@ async fn by_score(set: &mut Collection<'_>) -> Result<Vec<Element>> {
 pub(crate) async fn read_batch(tx: &Tx, key: &Bytes, head: &Head, from: PiecePosition) -> Result<ElementBatch> {
     if head.kind == Kind::String {
         let content_type = head.content_type.clone();
-        let value = head.body.clone();
+        let value = tx.string(head.clone()).await?;
         let elements = vec![Element::String { content_type, value }];
         return Ok(ElementBatch { elements, next: None });
     }

@@ -72,11 +72,10 @@ impl Item {
 
     /// Reads an item. A key of another type is a miss.
     pub(super) async fn find(tx: &Tx, key: &[u8]) -> Result<Option<Self>> {
-        Ok(tx
-            .head(key)
-            .await?
-            .filter(|head| head.kind == Kind::String)
-            .map(Self::of))
+        match tx.head(key).await? {
+            Some(head) if head.kind == Kind::String => Ok(Some(Self::of(tx.joined(head).await?))),
+            Some(_) | None => Ok(None),
+        }
     }
 
     fn of(head: Head) -> Self {
@@ -183,7 +182,8 @@ impl Store<'_> {
             Some(head) if head.kind != Kind::String => {
                 return Ok(Err(self.compare.map_or(NotWritten::NotStored, |_| NotWritten::Exists)));
             }
-            head => head.map(Item::of),
+            Some(head) => Some(Item::of(tx.joined(head).await?)),
+            None => None,
         };
         let mut item = Item::new(tx, self.data.clone(), self.time)?;
         item.flags = self.flags;

@@ -2,6 +2,7 @@
 
 mod additions;
 mod backlog;
+mod chunks;
 mod claims;
 mod collections;
 mod dumps;

@@ -17,7 +17,7 @@ fn cache(bytes_max: u64, eviction: Eviction) -> Memory {
     memory
 }
 
-fn counted(memory: &mut Memory) -> Option<Reply> {
+pub fn counted(memory: &mut Memory) -> Option<Reply> {
     let Reply::Array(numbers) = memory.run(&["TORC.KEYSPACE"]) else {
         panic!("no numbers")
     };
@@ -25,7 +25,7 @@ fn counted(memory: &mut Memory) -> Option<Reply> {
 }
 
 /// True once the sweep has deleted earlier generations.
-fn stored(memory: &Memory) -> u64 {
+pub fn stored(memory: &Memory) -> u64 {
     let of_keys = memory.records.iter().filter(|(name, _)| b"EH".contains(&name[2]));
     of_keys.map(|(name, record)| (name.len() + record.len()) as u64).sum()
 }

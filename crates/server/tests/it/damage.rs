@@ -116,17 +116,18 @@ fn metric(cluster: &Cluster, node: usize, name: &str) -> f64 {
 
 #[test]
 #[ignore = "slow: cargo xtask ci slow-tests"]
-fn flipped_bits_in_tables_and_blobs_are_found_by_a_scrub_and_repaired_from_the_others() {
+fn flipped_bits_in_tables_and_value_files_are_found_by_a_scrub_and_repaired_from_the_others() {
     let mut cluster = written();
     cluster[1].stop();
     let tables: Vec<PathBuf> = files_with(&cluster[1].dir, "/tables/")
         .into_iter()
         .filter(|path| std::fs::metadata(path).is_ok_and(|metadata| metadata.len() > 10_000))
         .collect();
-    let blobs = files_with(&cluster[1].dir, "/blobs/");
-    assert!(!tables.is_empty() && !blobs.is_empty(), "nothing was flushed");
+    let mut values = files_with(&cluster[1].dir, "/long-values/");
+    values.retain(|path| path.extension().is_none());
+    assert!(!tables.is_empty() && !values.is_empty(), "nothing was flushed");
     flip(&tables[0], 5_000);
-    flip(&blobs[0], 1_000);
+    flip(&values[0], 1_000);
     cluster[1].start();
     cluster[1].await_ready();
     // Never served: what the damaged node answers with the others is right or refused.

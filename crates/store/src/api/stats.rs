@@ -1,6 +1,6 @@
 //! A store's statistics, for metrics and status.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// Upper bounds of the buckets of `SyncTimes`, in microseconds; the last bucket has none.
 pub const SYNC_BUCKET_BOUNDS_US: [u64; 15] = [
@@ -14,6 +14,15 @@ pub struct SyncTimes {
     pub buckets: [u64; 16],
     /// The total time of all batches, in microseconds.
     pub sum_us: u64,
+}
+
+/// The background work for which the store holds writers back.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Upkeep {
+    Flushes,
+    Compactions,
+    /// The rewriting of value files without their dead values.
+    Cleaning,
 }
 
 /// A store's counters since it was opened, and its current state.
@@ -50,10 +59,12 @@ pub struct StoreStats {
     pub syncs: u64,
     /// How long synced batches took.
     pub sync_times: SyncTimes,
-    /// Times the writer had to wait for flushes or merges.
+    /// Times the writer had to wait for upkeep.
     pub stalls: u64,
     /// The total time of those stalls, in microseconds.
     pub stalled_us: u64,
+    /// Why and when the writer last had to.
+    pub last_stall: Option<(Upkeep, Instant)>,
     /// Batches over 50 ms.
     pub slow_batches: u64,
     /// Commits that wait for the writer.
@@ -74,6 +85,16 @@ pub struct StoreStats {
     pub flushes: u64,
     /// Merges of tables.
     pub merges: u64,
+    /// The value files' share of `disk_bytes`.
+    pub values_bytes: u64,
+    /// How much of that is estimated to be dead values.
+    pub values_garbage_bytes: u64,
+    /// What the cleaner has read of value files.
+    pub cleaner_read_bytes: u64,
+    /// What it has written in their place.
+    pub cleaner_written_bytes: u64,
+    /// The long values of records that are still in the form of format 8, in bytes.
+    pub unconverted_bytes: u64,
     /// True once a write or sync has failed.
     pub out_of_service: bool,
 }

@@ -14,6 +14,7 @@ use torc_core::model::storage::{StoreError, StoreReply};
 use crate::api::options::FsyncFault;
 use crate::base::lock::lock;
 use crate::commit::stalls;
+use crate::directory::VALUE_FILES_FORMAT;
 use crate::disk::errors::{is_absent, is_out_of_resources};
 use crate::disk::files::has_room;
 use crate::shared::state::Shared;
@@ -41,6 +42,7 @@ const START_BYTES: usize = 128 << 10;
 /// How far ahead a new file is filled with zeros. A sync that extends a file waits for the disk a second time, for
 /// block allocation; one that overwrites zeros does not, as in PostgreSQL (`wal_init_zero`).
 const ZEROS_BYTES: u64 = 512 << 10;
+const PAGE_BYTES: u64 = 4 << 10;
 static ZEROS: [u8; ZEROS_BYTES as usize] = [0; ZEROS_BYTES as usize];
 
 pub(crate) struct Writer {
@@ -51,6 +53,8 @@ pub(crate) struct Writer {
     segment: Arc<Segment>,
     /// The length of the segment's file, including preallocated zeros.
     file_bytes: u64,
+    /// The pages of the file up to here were written whole since the segment began.
+    paged_bytes: u64,
     /// The log has been written up to here.
     written: Position,
     /// The log has been synced up to here.
@@ -87,6 +91,7 @@ impl Writer {
             memtable_bytes_max,
             file_bytes: segment.file().metadata()?.len(),
             segment,
+            paged_bytes: 0,
             written: begin,
             durable: begin,
             unstalled_until: begin.plus(START_BYTES),
@@ -171,14 +176,18 @@ impl Writer {
         *lock(&self.shared.batch_since) = None;
     }
 
-    /// Raises the directory's format if apply markers are wanted. If that fails, records are logged twice for a while
-    /// longer.
+    /// Raises the directory's format if a later one is wanted. If that fails, the store goes on in the old one for now.
     fn raise_format(&mut self) {
         let format = &self.shared.format;
         if format.is_due() && self.format_tried_at.is_none_or(|at| at.elapsed() > FORMAT_RETRY_PERIOD) {
             self.format_tried_at = Some(Instant::now());
             if let Err(error) = format.raise() {
                 tracing::warn!(%error, "the data directory keeps its format for now");
+            } else {
+                self.format_tried_at = None;
+            }
+            if format.number() >= VALUE_FILES_FORMAT {
+                self.shared.tables.use_value_files();
             }
         }
     }
@@ -208,9 +217,8 @@ impl Writer {
             self.held_back
                 .push((batch.at, std::mem::replace(head, [0; BATCH_HEAD_BYTES])));
         }
-        self.retry(|writer| writer.segment.write_at(&batch.bytes, batch.at.offset()))?;
+        self.write_pages(batch)?;
         self.written = batch.end();
-        self.file_bytes = self.file_bytes.max(self.written.offset());
         self.unmarked_since = has_commits.then_some(begun);
         if has_commits && self.unsynced_since.is_none() {
             self.unsynced_since = Some(begun);
@@ -221,6 +229,21 @@ impl Writer {
         }
         self.record_names(batch);
         Ok(())
+    }
+
+    /// Writes a batch. If it ends in a page of a reused file that is not written yet, zeros fill that page: Linux would
+    /// otherwise read it from the disk first.
+    fn write_pages(&mut self, batch: &mut WalBatch) -> io::Result<()> {
+        let bytes = batch.bytes.len();
+        let end = batch.end().offset();
+        if end > self.paged_bytes {
+            self.paged_bytes = end.next_multiple_of(PAGE_BYTES).min(self.file_bytes).max(end);
+            batch.bytes.resize(bytes + (self.paged_bytes - end) as usize, 0);
+        }
+        let written = self.retry(|writer| writer.segment.write_at(&batch.bytes, batch.at.offset()));
+        batch.bytes.truncate(bytes);
+        self.file_bytes = self.file_bytes.max(end);
+        written
     }
 
     /// Adds the batch's storage keys to the memtable, and those of the entries that its markers name, so that reads see
@@ -285,6 +308,7 @@ impl Writer {
         }
         self.segment = self.retry(|writer| begin(&writer.shared, writer.written, writer.memtable_bytes_max))?;
         self.file_bytes = self.retry(|writer| writer.segment.file().metadata())?.len();
+        self.paged_bytes = 0;
         self.written = Position::first_of(self.segment.number);
         self.durable = self.written;
         Ok(())
@@ -356,6 +380,22 @@ mod tests {
         writer.segment = Arc::new(Segment::new(1, full.expect("as on every Linux")));
         let error = writer.write_now(|batch| batch.remove(b"a")).expect_err("no space");
         assert!(is_out_of_resources(&error), "{error}");
+    }
+
+    /// Linux would read the rest of the page from the disk.
+    #[test]
+    fn a_write_fills_the_page_of_a_reused_file_that_it_enters_and_no_other() -> io::Result<()> {
+        let (dir, _, mut writer) = new_log();
+        let path = dir.path().join(format!("log/{:08x}.log", writer.segment.number));
+        writer.segment.write_at(&[7; 12_000], writer.written.offset())?;
+        writer.file_bytes = path.metadata()?.len();
+        for pages in [1, 1, 2] {
+            writer.write_now(|batch| batch.store(b"a", |stored| stored.resize(stored.len() + 1_500, 1)))?;
+            let rest = std::fs::read(&path)?.split_off(writer.written.offset() as usize);
+            let zeros = rest.iter().take_while(|byte| **byte == 0).count() as u64;
+            assert_eq!(writer.written.offset() + zeros, pages * PAGE_BYTES);
+        }
+        Ok(())
     }
 
     #[test]

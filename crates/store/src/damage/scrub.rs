@@ -1,13 +1,13 @@
 //! The scrub, a background pass that looks for damage, in parts that each resume at a position. It verifies the WAL and
-//! every table file on the disk, bypassing all caches (a bad Bloom filter would hide records), and then the checksums
-//! of all records and *facts* (the node's metadata). A *name* is a storage key.
+//! all other files past the caches, and then the checksums of all records and *facts* (the node's metadata).
 //! ```text
 //! position: | 0x03 | last segment u32 BE | segment u32 BE | offset u32 BE |   the batch to begin with
 //!           | 0x01 | number u64 BE |   the file to begin with: those with lower numbers are done
-//!           | 0x02 | name |            the record or fact to begin with
+//!           | 0x04 | end of the pass, number, generation, offset u64 BE |   the frame of a value file
+//!           | 0x02 | name |            the storage key of the record or fact to begin with
 //! ```
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::atomic::Ordering::Relaxed;
 
 use bytes::Bytes;
@@ -18,17 +18,19 @@ use torc_core::model::storage::{Direction, Scrubbed, StoreError};
 use crate::base::lock::lock;
 use crate::base::priority::yield_if_due;
 use crate::metadata;
+use crate::tables::entries::Depth;
 use crate::tables::error::is_lost;
-use crate::tables::files::TableFile;
 use crate::tables::trees::Tables;
 use crate::tables::verify::{FileVerifier, corrupt};
+use crate::values::file::ValueFile;
 use crate::wal::format::Position;
 use crate::wal::log::Log;
 
-/// The first byte of a position, here and in the next two constants: it says which phase the pass is in.
+/// The first byte of a position, here and in the next constants: it says which phase the pass is in.
 const FILES: u8 = 1;
 const RECORDS: u8 = 2;
 const LOG: u8 = 3;
+const VALUES: u8 = 4;
 
 /// The state of a scrub pass between two parts. Without it, as after a restart, a half-read file is read again from its
 /// beginning.
@@ -52,6 +54,7 @@ impl Scrubber {
     ) -> Result<Scrubbed, StoreError> {
         let mut part = match from.split_first() {
             Some((&RECORDS, name)) => records(tables, name, bytes_max)?,
+            Some((&VALUES, position)) => values(tables, position, bytes_max)?,
             Some((&LOG, position)) => batches(log, position, bytes_max)?,
             Some((_, number)) => self.files(tables, number.try_into().map_or(0, u64::from_be_bytes), bytes_max)?,
             None => {
@@ -99,12 +102,77 @@ impl Scrubber {
                 }
             }
         }
-        part.done_per_mille = per_mille(&files, |number, _| number < next) / 2;
-        let next = files.range(next..).next();
-        let next = next.map_or(vec![RECORDS], |(next, _)| [&[FILES], &next.to_be_bytes()[..]].concat());
+        let done_bytes = files.range(..next).map(|(_, file)| file.bytes).sum();
+        let values = tables.values.files();
+        let all_bytes = files.values().map(|file| file.bytes).sum::<u64>() + values.bytes();
+        part.done_per_mille = per_mille(done_bytes, all_bytes) / 2;
+        let next = match files.range(next..).next() {
+            Some((next, _)) => [&[FILES], &next.to_be_bytes()[..]].concat(),
+            None => position_in_values([values.end(), 0, 0, 0]),
+        };
         part.next = Some(next.into());
         Ok(part)
     }
+}
+
+/// Verifies the value files from a position on. A file that was rewritten since the pass has reached it is skipped: the
+/// cleaner has just verified its values. Damage is left to the cleaner too, which reports the lost records.
+fn values(tables: &Tables, position: &[u8], bytes_max: u64) -> Result<Scrubbed, StoreError> {
+    let [end, mut number, mut generation, mut offset] = match position.as_chunks() {
+        (&[end, number, generation, offset], []) => [end, number, generation, offset].map(u64::from_be_bytes),
+        _ => [0; 4],
+    };
+    let files = tables.values.files();
+    let mut part = Scrubbed::default();
+    while number < end && part.bytes < bytes_max {
+        let Some(file) = files.file_of(number) else {
+            number = end;
+            break;
+        };
+        let mut rest = None;
+        if file.name.first == number && (offset == 0 || file.name.generation == generation) {
+            rest = verify_values(file, offset, bytes_max - part.bytes)?;
+            part.bytes += rest.unwrap_or(file.bytes).saturating_sub(offset);
+        }
+        generation = file.name.generation;
+        offset = rest.unwrap_or(0);
+        number = rest.map_or(file.name.end, |_offset| number);
+    }
+    let left_bytes: u64 = files.0[files.position_of(number)..].iter().map(|file| file.bytes).sum();
+    let all_bytes = tables.disk_bytes();
+    part.done_per_mille = per_mille(all_bytes.saturating_sub(left_bytes), all_bytes) / 2;
+    part.next = Some(position_in_values([end, number, generation, offset]).into());
+    Ok(part)
+}
+
+/// Verifies about `bytes` of a value file, and returns where its rest begins.
+fn verify_values(file: &ValueFile, offset: u64, bytes: u64) -> Result<Option<u64>, StoreError> {
+    let verify = || {
+        let mut reader = file.reader(offset)?;
+        while file.read_on(&mut reader, bytes.min(1 << 20) as usize)?.is_some() {
+            yield_if_due();
+            if reader.offset() - offset >= bytes && !reader.has_ended() {
+                return Ok(Some(reader.offset()));
+            }
+        }
+        Ok(None)
+    };
+    verify().or_else(|error| {
+        if is_lost(&error) {
+            file.record_damage(&error);
+            return Ok(None);
+        }
+        tracing::error!(file = %file.path.display(), %error, "a file of the tables can't be read");
+        Err(StoreError::Unreadable)
+    })
+}
+
+/// The position with these numbers, or that of the records if no value file of the pass is left.
+fn position_in_values(numbers @ [end, number, ..]: [u64; 4]) -> Vec<u8> {
+    if number >= end {
+        return vec![RECORDS];
+    }
+    [&[VALUES], numbers.map(u64::to_be_bytes).as_flattened()].concat()
 }
 
 /// Verifies the log from a position on; without one, from its beginning to the segment that is being written.
@@ -130,12 +198,13 @@ fn batches(log: &Log, position: &[u8], bytes_max: u64) -> Result<Scrubbed, Store
     })
 }
 
-/// Verifies the checksum of each record from a name on. After the last record, the next part continues with the facts.
+/// Verifies the checksum of each record from a name on; for one in an intact value file, that of its outline. After the
+/// last record, the next part continues with the facts.
 fn records(tables: &Tables, from: &[u8], bytes_max: u64) -> Result<Scrubbed, StoreError> {
     let mut part = Scrubbed::default();
     let mut next = (!metadata::is_fact(from)).then(|| metadata::range().start);
     let mut at = from.to_vec();
-    for item in tables.entries(from, None, Direction::Forwards, |_| true) {
+    for item in tables.scan(from, None, Direction::Forwards, Depth::Outline, |_| true) {
         yield_if_due();
         let (name, stored) = match item {
             Ok(item) => item,
@@ -152,17 +221,23 @@ fn records(tables: &Tables, from: &[u8], bytes_max: u64) -> Result<Scrubbed, Sto
             next = Some(Bytes::copy_from_slice(&name));
             break;
         }
-        part.bytes += (name.len() + stored.as_deref().map_or(0, <[u8]>::len)) as u64;
+        let stored = stored.as_ref().map(|found| found.stored().form());
+        part.bytes += (name.len() + stored.map_or(0, <[u8]>::len)) as u64;
         if let Some(stored) = stored {
-            verify(tables, &name, &stored, &mut part);
+            verify(tables, &name, stored, &mut part);
         }
         name[..].clone_into(&mut at);
     }
     part.done_per_mille = match &next {
         Some(next) => {
-            500 + per_mille(&tables.files(), |_, file| {
-                file.names.iter().all(|names| names.last < next)
-            }) / 2
+            let files = tables.files();
+            let done = files
+                .values()
+                .filter(|file| file.names.iter().all(|names| names.last < next));
+            500 + per_mille(
+                done.map(|file| file.bytes).sum(),
+                files.values().map(|file| file.bytes).sum(),
+            ) / 2
         }
         None => 1_000,
     };
@@ -186,11 +261,8 @@ fn verify(tables: &Tables, name: &[u8], stored: &[u8], part: &mut Scrubbed) {
     }
 }
 
-/// The share of the files' bytes that is done, in thousandths.
-fn per_mille(files: &BTreeMap<u64, TableFile>, is_done: impl Fn(u64, &TableFile) -> bool) -> u16 {
-    let all: u64 = files.values().map(|file| file.bytes).sum();
-    let done = files.iter().filter(|(number, file)| is_done(**number, file));
-    (done.map(|(_, file)| file.bytes).sum::<u64>() * 1_000 / all.max(1)) as u16
+fn per_mille(done: u64, all: u64) -> u16 {
+    (done * 1_000 / all.max(1)) as u16
 }
 
 #[cfg(all(test, target_os = "linux"))]

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::atomic::Ordering::Relaxed;
 
-use torc_core::model::storage::{Direction, StoreError};
+use torc_core::model::storage::StoreError;
 
 use crate::disk::bad_files::Verdict;
 use crate::metadata;
@@ -43,7 +43,7 @@ impl StartObstacles {
 /// True if the tables have a corrupt fact of which the WAL has no newer version.
 fn has_corrupt_facts(shared: &Shared) -> bool {
     let first = metadata::range().start;
-    for entry in shared.tables.entries(&first, None, Direction::Forwards, |_| true) {
+    for entry in shared.tables.entries(&first) {
         match entry {
             Ok((name, Some(stored))) if !metadata::is_intact(&name, &stored) => {
                 if !shared.is_in_log(&name) {

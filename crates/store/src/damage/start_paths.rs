@@ -30,6 +30,7 @@ pub fn start_paths(dir: &Path) -> Vec<(PathBuf, Access)> {
     // If the identity or the log's folder can't be read, it is an obstacle itself, and is listed above.
     let segments = salt_of(dir).and_then(|salt| segments_in(&log, salt).ok());
     paths.extend(segments.into_iter().flatten().map(|segment| (segment, WRITTEN)));
+    let values = Tables::values_dir(&tables);
     paths.push((tables, access_above(&trees)));
     for tree in trees {
         let (folders, files) = Tables::paths_of_tree(&tree);
@@ -37,6 +38,7 @@ pub fn start_paths(dir: &Path) -> Vec<(PathBuf, Access)> {
         // Manifests, tables and value files are never changed, only read and deleted.
         paths.extend(files.into_iter().map(|file| (file, Access::READ_OK)));
     }
+    paths.push((values, FILLED));
     paths
 }
 

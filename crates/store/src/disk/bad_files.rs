@@ -105,6 +105,17 @@ impl BadFiles {
         Some((path.clone(), file.verdict))
     }
 
+    pub(crate) fn contains(&self, path: &Path) -> bool {
+        lock(&self.files).contains_key(path)
+    }
+
+    /// All files whose next step is due.
+    pub(crate) fn due(&self, now: Instant) -> Vec<PathBuf> {
+        let files = lock(&self.files);
+        let due = files.iter().filter(|(_, file)| file.due <= now);
+        due.map(|(path, _)| path.clone()).collect()
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
         lock(&self.files).is_empty()
     }

@@ -34,15 +34,23 @@ impl DiskReader {
         })
     }
 
+    /// Reads this many bytes at once, which must be a multiple of a page. To be called before the first read.
+    pub(crate) fn with_reads_of(mut self, bytes: usize) -> Self {
+        let file_bytes = self.file.metadata().map_or(0, |found| found.len() as usize);
+        self.buffer = vec![0; bytes.min(file_bytes.next_multiple_of(ALIGNMENT)).max(ALIGNMENT) + ALIGNMENT];
+        self
+    }
+
     fn read_ahead(&mut self) -> io::Result<()> {
         let skipped = self.offset as usize % ALIGNMENT;
         let offset = self.offset - skipped as u64;
         let start = self.buffer.as_ptr().align_offset(ALIGNMENT);
+        let read_bytes = self.buffer.len() - ALIGNMENT;
         if !self.is_direct {
-            drop_cached(&self.file, offset);
+            drop_cached(&self.file, offset, read_bytes);
         }
         let file = &self.file;
-        let buffer = &mut self.buffer[start..start + READ_BYTES];
+        let buffer = &mut self.buffer[start..start + read_bytes];
         let count = read_beyond(skipped, |done| {
             // At the end of the file, a further read would be refused as unaligned.
             if done > 0 && offset + done as u64 >= file.metadata()?.len() {
@@ -111,8 +119,8 @@ fn set_direct(file: &File, is_direct: bool) -> io::Result<()> {
 
 /// Evicts the pages of the next read, so that it reaches the disk even on a file system without direct IO.
 #[cfg(target_os = "linux")]
-fn drop_cached(file: &File, offset: u64) {
-    let length = std::num::NonZeroU64::new(READ_BYTES as u64);
+fn drop_cached(file: &File, offset: u64, bytes: usize) {
+    let length = std::num::NonZeroU64::new(bytes as u64);
     // If this fails too, the read has to come from the page cache.
     let _ = rustix::fs::fadvise(file, offset, length, rustix::fs::Advice::DontNeed);
 }
@@ -123,7 +131,7 @@ fn set_direct(_: &File, _: bool) -> io::Result<()> {
 }
 
 #[cfg(not(target_os = "linux"))]
-fn drop_cached(_: &File, _: u64) {}
+fn drop_cached(_: &File, _: u64, _: usize) {}
 
 #[cfg(test)]
 mod tests {

@@ -69,6 +69,15 @@ pub(crate) fn fetch(file: &File, offset: u64, bytes: u64) {
     );
 }
 
+/// Asks the kernel to drop the synced pages of a file.
+#[cfg(target_os = "linux")]
+pub(crate) fn evict(file: &File) {
+    let _ = rustix::fs::fadvise(file, 0, None, rustix::fs::Advice::DontNeed);
+}
+
+#[cfg(not(target_os = "linux"))]
+pub(crate) fn evict(_: &File) {}
+
 #[cfg(not(target_os = "linux"))]
 pub(crate) fn fetch(_: &File, _: u64, _: u64) {}
 

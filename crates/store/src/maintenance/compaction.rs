@@ -1,5 +1,5 @@
 //! The merger: the thread that *merges* (compacts) tables. Failed merges are retried. While disk space is short, it
-//! also runs merges that are not due yet, to reclaim space. Between merges it rewrites bad files.
+//! also runs merges that are not due yet, to reclaim space. Between merges it rewrites bad and old files.
 
 use std::io::{self, ErrorKind};
 use std::sync::atomic::Ordering::Relaxed;
@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use crate::base::lock::lock;
 use crate::base::priority::{give_way, renew_rests};
 use crate::disk::errors::is_media_error;
+use crate::maintenance::conversion::Conversion;
 use crate::maintenance::garbage::GarbageCollector;
 use crate::maintenance::health::space_for_merges;
 use crate::shared::state::Shared;
@@ -31,9 +32,9 @@ pub(crate) fn merge(shared: &Shared, flushed: &Receiver<()>) {
     let mut reported = None;
     let mut reclaim_at = Instant::now();
     let mut collector = GarbageCollector::new();
-    while flushed.recv_timeout(reported.map_or(MERGE_PERIOD, |_| FAILED_MERGE_PERIOD))
-        != Err(RecvTimeoutError::Disconnected)
-    {
+    let mut conversion = Conversion::new();
+    let mut pause = MERGE_PERIOD;
+    while flushed.recv_timeout(pause) != Err(RecvTimeoutError::Disconnected) {
         let mut failure = merge_due(shared).err();
         let begun = Instant::now();
         if shared.is_space_short.load(Relaxed) && begun >= reclaim_at && !shared.queue.is_closed() {
@@ -41,8 +42,20 @@ pub(crate) fn merge(shared: &Shared, flushed: &Receiver<()>) {
             reclaim_at = Instant::now() + (4 * begun.elapsed()).clamp(RECLAIM_PAUSE_MIN, RECLAIM_PAUSE_MAX);
         }
         if failure.is_none() && !shared.is_space_short.load(Relaxed) {
-            failure = collector.advance(shared).err();
+            failure = collector
+                .advance(shared)
+                .and_then(|()| conversion.advance(shared))
+                .err();
         }
+        // A step that was due before this round, and still is, can't be taken for now.
+        let steps = [collector.check_at, conversion.due]
+            .into_iter()
+            .filter(|due| *due > begun);
+        let next = steps.fold(Instant::now() + MERGE_PERIOD, Instant::min);
+        pause = match failure {
+            Some(_) => FAILED_MERGE_PERIOD,
+            None => next.saturating_duration_since(Instant::now()),
+        };
         let kind = failure.as_ref().map(io::Error::kind);
         let before = std::mem::replace(&mut reported, kind);
         if let Some(error) = failure
@@ -78,7 +91,7 @@ fn merge_due(shared: &Shared) -> io::Result<()> {
 /// Frees disk space by forcing a flush and a merge. Neither would happen by itself: a store that refuses writes fills
 /// no WAL segment, and so no merge becomes due.
 fn reclaim(shared: &Shared) -> io::Result<()> {
-    shared.log.remove_spare();
+    shared.log.remove_spares();
     let space = space_for_merges(shared);
     if let [only] = lock(&shared.unflushed).segments.make_contiguous()
         && only.memtable.bytes > 0

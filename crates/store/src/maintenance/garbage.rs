@@ -51,7 +51,7 @@ struct WalGarbage {
 
 /// Decides when garbage is compacted away. The merger's thread drives it.
 pub(crate) struct GarbageCollector {
-    check_at: Instant,
+    pub check_at: Instant,
     /// When garbage was last not worth a merge, or the last pause ends. `UNSETTLED_MAX` is measured from here.
     calm_at: Instant,
     in_log: WalGarbage,

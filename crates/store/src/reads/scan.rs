@@ -13,6 +13,7 @@ use torc_core::base::limits::PAGE_BYTES_MAX;
 use torc_core::model::causality::codec;
 use torc_core::model::hashes::{HashRange, PageHasher};
 use torc_core::model::key::RecordKey;
+use torc_core::model::outline::{ScanFronts, add_front};
 use torc_core::model::storage::{Direction, Range, ScanPage, StoreError};
 use torc_core::model::summary::{Summarize, Summarizer};
 
@@ -20,6 +21,7 @@ use crate::base::lock::lock;
 use crate::base::priority::yield_if_due;
 use crate::base::ranges::within_bucket;
 use crate::shared::state::Shared;
+use crate::tables::entries::{Depth, Stored};
 use crate::tables::trees::Entry;
 use crate::wal::memtable::Name;
 use crate::wal::unflushed::WalValue;
@@ -48,6 +50,10 @@ pub(crate) struct Scan {
 impl Scan {
     /// Takes the snapshot. The records are not read from the disk yet.
     pub(crate) fn new(range: Range, direction: Direction, records_max: usize, shared: &Shared) -> Self {
+        Self::to_depth(range, direction, records_max, Depth::Whole, shared)
+    }
+
+    fn to_depth(range: Range, direction: Direction, records_max: usize, depth: Depth, shared: &Shared) -> Self {
         let range = within_bucket(range);
         let unflushed = lock(&shared.unflushed);
         let newest = unflushed.newest_number();
@@ -79,10 +85,10 @@ impl Scan {
             Direction::Forwards => (&range.start, rest.as_deref().or(range.end.as_deref())),
             Direction::Backwards => (rest.as_ref().unwrap_or(&range.start), range.end.as_deref()),
         };
-        let in_tables = shared.tables.entries(start, end, direction, is_current);
+        let in_tables = shared.tables.scan(start, end, direction, depth, is_current);
         if lock(&shared.unflushed).newest_number() != newest {
             // A segment has ended meanwhile, so the tables may hold a later commit than `in_log`. Start again.
-            return Self::new(range.clone(), direction, records_max, shared);
+            return Self::to_depth(range.clone(), direction, records_max, depth, shared);
         }
         Self {
             in_log,
@@ -93,20 +99,43 @@ impl Scan {
         }
     }
 
-    pub(crate) fn forwards(range: &Range, records_max: u32, shared: &Shared) -> Self {
-        Self::new(range.clone(), Direction::Forwards, records_max as usize, shared)
+    /// A scan that leaves the values of long records unread, for [`Self::summary`] and [`Self::fronts`].
+    pub(crate) fn of_outlines(range: &Range, records_max: u32, shared: &Shared) -> Self {
+        Self::to_depth(
+            range.clone(),
+            Direction::Forwards,
+            records_max as usize,
+            Depth::Outline,
+            shared,
+        )
+    }
+
+    /// The scan for [`Self::hashes`].
+    pub(crate) fn of_hashes(ask: &HashRange, shared: &Shared) -> Self {
+        let depth = if ask.needs_records() {
+            Depth::Whole
+        } else {
+            Depth::Outline
+        };
+        Self::to_depth(
+            ask.range.clone(),
+            Direction::Forwards,
+            ask.records_max as usize,
+            depth,
+            shared,
+        )
     }
 
     /// Calls `visit` with each name and its value, in order, until it returns false. A value of `None` is a tombstone.
-    pub(crate) fn visit_while(self, visit: impl FnMut(&[u8], Option<&[u8]>) -> bool) -> Result<(), StoreError> {
-        self.visit_skipping(|_name| false, visit)
+    pub(crate) fn visit_while(self, mut visit: impl FnMut(&[u8], Option<&[u8]>) -> bool) -> Result<(), StoreError> {
+        self.visit_skipping(|_name| false, |name, stored| visit(name, stored.map(Stored::form)))
     }
 
     /// As [`Self::visit_while`]. The value of a name that `skips` is empty, and is not read from the log.
     fn visit_skipping(
         mut self,
         skips: impl Fn(&[u8]) -> bool,
-        mut visit: impl FnMut(&[u8], Option<&[u8]>) -> bool,
+        mut visit: impl FnMut(&[u8], Option<Stored<'_>>) -> bool,
     ) -> Result<(), StoreError> {
         let mut in_log = &self.in_log[..];
         let mut window = Window::default();
@@ -127,13 +156,19 @@ impl Scan {
                 } else {
                     found.read_through(&mut window, later)?
                 };
-                if !visit(name, stored) {
+                if !visit(name, stored.map(Stored::Whole)) {
                     return Ok(());
                 }
             }
             let Some((name, stored)) = entry else { return Ok(()) };
             // Replicas must end a page at the same name, wherever each has its records.
-            let stored = stored.as_deref().map(|stored| if skips(&name) { &[] } else { stored });
+            let stored = stored.as_ref().map(|found| {
+                if skips(&name) {
+                    Stored::Whole(&[])
+                } else {
+                    found.stored()
+                }
+            });
             if !visit(&name, stored) {
                 return Ok(());
             }
@@ -150,7 +185,7 @@ impl Scan {
             |name, stored| {
                 // Nobody can ask for a malformed name, so it is left out.
                 let Some(key) = RecordKey::from_bytes(name) else { return };
-                match codec::read(&Bytes::copy_from_slice(stored)) {
+                match codec::read(&Bytes::copy_from_slice(stored.form())) {
                     Ok(record) => page.records.push((key, record.into())),
                     Err(_) => page.damaged.push(key),
                 }
@@ -171,8 +206,8 @@ impl Scan {
             |_name| false,
             |name, stored| {
                 let Some(key) = RecordKey::from_bytes(name) else { return };
-                extents.push((key, all.len()..all.len() + stored.len()));
-                all.extend_from_slice(stored);
+                extents.push((key, all.len()..all.len() + stored.bytes()));
+                all.extend_from_slice(stored.form());
             },
         )?;
         let all = Bytes::from(all);
@@ -193,7 +228,10 @@ impl Scan {
             ask.bytes_max,
             &uncounted,
             |_name| false,
-            |name, stored| hasher.add(name, stored),
+            |name, stored| match stored {
+                Stored::Whole(stored) => hasher.add(name, stored),
+                Stored::Outline(outline) => hasher.add_outline(name, outline),
+            },
         )?;
         Ok(hasher.finish(next))
     }
@@ -202,9 +240,20 @@ impl Scan {
     pub(crate) fn summary(self, ask: &Summarize, passed: &AtomicU64) -> Result<ScanPage, StoreError> {
         let summarizer = RefCell::new(Summarizer::new(ask));
         let skips = |name: &[u8]| summarizer.borrow().skips(name);
-        let add = |name: &[u8], stored: &[u8]| summarizer.borrow_mut().add(name, stored);
+        let add = |name: &[u8], stored: Stored<'_>| match stored {
+            Stored::Whole(stored) => summarizer.borrow_mut().add(name, stored),
+            Stored::Outline(outline) => summarizer.borrow_mut().add_outline(name, outline),
+        };
         let next = self.visit_page(PAGE_BYTES_MAX, passed, skips, add)?;
         Ok(summarizer.into_inner().finish(next))
+    }
+
+    /// Reads a page whose values are cut to their fronts.
+    pub(crate) fn fronts(self, passed: &AtomicU64) -> Result<ScanPage, StoreError> {
+        let mut page = ScanPage::default();
+        let add = |name: &[u8], stored: Stored<'_>| add_front(&mut page, name, stored.form());
+        let next = self.visit_page(ScanFronts::BYTES_MAX, passed, |_name| false, add)?;
+        Ok(ScanPage { next, ..page })
     }
 
     /// Calls `visit` with the names and values of one page, and returns where the next page begins.
@@ -213,7 +262,7 @@ impl Scan {
         bytes_max: usize,
         passed: &AtomicU64,
         skips: impl Fn(&[u8]) -> bool,
-        mut visit: impl FnMut(&[u8], &[u8]),
+        mut visit: impl FnMut(&[u8], Stored<'_>),
     ) -> Result<Option<Bytes>, StoreError> {
         let direction = self.direction;
         let records_max = self.records_max;
@@ -240,7 +289,7 @@ impl Scan {
             match stored {
                 Some(stored) => {
                     records += 1;
-                    bytes += stored.len();
+                    bytes += stored.bytes();
                     visit(name, stored);
                 }
                 None => tombstones += 1,
@@ -363,7 +412,7 @@ mod tests {
         let start = key(0).to_bytes();
         let end = None;
         let ask = HashRange::new(Range { bucket, start, end }, StorageClass::Disk, (6, usize::MAX));
-        let scan = || Scan::forwards(&ask.range, ask.records_max, &shared);
+        let scan = || Scan::new(ask.range.clone(), Direction::Forwards, 6, &shared);
         let page = scan().page(usize::MAX, &shared.tombstones_passed).expect("readable");
         assert_eq!(scan().background_page(usize::MAX).as_ref(), Ok(&page));
 
@@ -421,7 +470,7 @@ mod tests {
                 detail: Detail::FirstFields,
                 clears: Vec::new(),
             };
-            let scan = Scan::forwards(&ask.range, 100, &shared);
+            let scan = Scan::of_outlines(&ask.range, 100, &shared);
             scan.summary(&ask, &shared.tombstones_passed).expect("readable")
         };
         let summary = summary_from(&head);

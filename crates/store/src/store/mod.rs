@@ -1,16 +1,16 @@
 //! The store's API, as the node's thread sees it: the one thread that runs the *core*, Torc's state machine. An
 //! operation is answered at once if nothing blocks. Otherwise, as when a commit must become durable first, the answer
-//! comes through [`Completions`], under the token that the caller gave the operation.
+//! comes through [`crate::Completions`], under the token that the caller gave the operation.
 
 mod cached_records;
 mod files;
+mod opening;
 mod small_keys;
 
 use std::io;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::mpsc::{Receiver, channel};
 use std::sync::{Arc, Mutex, MutexGuard};
-use std::thread::{Builder, JoinHandle};
+use std::thread::JoinHandle;
 
 use torc_core::base::id::Token;
 use torc_core::consistent::records;
@@ -22,24 +22,15 @@ use torc_core::model::storage::{
     TableUsage, Write,
 };
 
-use crate::api::completions::Completions;
-use crate::api::error::OpenError;
-use crate::api::options::{Budget, Faults, StoreOptions};
+use crate::api::options::{Budget, Faults};
 use crate::api::stats::StoreStats;
 use crate::base::lock::lock;
-use crate::base::priority::give_way;
-use crate::boot::boot;
 use crate::commit::raft_logs::{FLUSHED, RaftLogs};
 use crate::commit::writer::Writer;
-use crate::damage::keeper::{Keeper, keep};
-use crate::damage::prober::probe;
-use crate::damage::salvage;
+use crate::damage::keeper::Keeper;
 use crate::damage::scrub::Scrubber;
-use crate::directory::{Directory, log_dir, spend_reserve, tables_dir};
-use crate::disk::errors::is_full;
+use crate::directory::FORMAT;
 use crate::disk::page_cache::Wait;
-use crate::maintenance::health::watch;
-use crate::maintenance::{compaction, flush};
 use crate::memory::buckets::MemoryRecords;
 use crate::memory::record_cache::RecordCache;
 use crate::metadata;
@@ -48,15 +39,11 @@ use crate::reads::scan::Scan;
 use crate::shared::state::Shared;
 use crate::store::small_keys::{UnindexedCommits, is_within_one_key};
 use crate::tables::trees::Tables;
-use crate::wal::recovery::recover;
-use crate::wal::unflushed::IndexedSegment;
 
 /// The token of the commits that replace damaged records with their cached copies. The core does not use it.
 const WRITTEN_FROM_CACHE: Token = Token(u64::MAX - 2);
 /// One of so many parts of the caches' budget is never given to the leaders' record tables.
 const CACHE_PARTS: u64 = 16;
-/// The number of concurrent reads that may wait for the disk.
-const LOADERS: usize = 4;
 const KEEPER_THREAD: &str = "torc-keeper";
 
 /// An open store, and what it has read at startup.
@@ -99,115 +86,7 @@ pub struct Store {
 }
 
 impl Store {
-    /// Opens the store in `options.dir`, creating it if there is none.
-    ///
-    /// # Errors
-    /// [`OpenError`] says what is in the way and what to do.
-    pub fn open(options: StoreOptions, completions: Arc<dyn Completions>) -> Result<Opened, OpenError> {
-        loop {
-            match Self::try_open(&options, Arc::clone(&completions)) {
-                Err(OpenError::Io(_, error)) if is_full(&error) && spend_reserve(&options.dir) => {}
-                opened => return opened,
-            }
-        }
-    }
-
-    fn try_open(options: &StoreOptions, completions: Arc<dyn Completions>) -> Result<Opened, OpenError> {
-        let dir = &options.dir;
-        let directory = Directory::claim(options)?;
-        let budget = Budget::split(options.memory_bytes_max);
-        let found = recover(&log_dir(dir), directory.salt)?;
-        let tables_dir = tables_dir(dir);
-        salvage::conclude(&tables_dir).map_err(OpenError::io(&tables_dir))?;
-        let has_tables = Tables::exist(&tables_dir).map_err(OpenError::io(&tables_dir))?;
-        if !directory.is_new && (found.segments.is_empty() || !has_tables) {
-            return Err(OpenError::damaged(dir, "the log or the list of tables is missing"));
-        }
-        let tables = Tables::open(&tables_dir, budget.block_cache)?;
-        let format = directory.format().map_err(OpenError::io(dir))?;
-        let shared = Arc::new(Shared::new(format, found.log, tables, completions));
-        let (flusher, full_segments) = channel();
-        let mut raft_logs = RaftLogs::new(found.raft_items);
-        lock(&shared.unflushed).flusher = Some(flusher);
-        for segment in found.segments {
-            lock(&shared.unflushed).begin(segment);
-        }
-        let writer = Writer::new(&shared, options.sync_interval, budget.names, found.end);
-        let mut writer = writer.map_err(OpenError::io(dir))?;
-        let boot = boot(dir, &shared, &mut raft_logs, &mut writer)?;
-        directory.complete().map_err(OpenError::io(dir))?;
-        let keeper = Keeper::new(directory, &shared.tables);
-        keeper.remove_leftovers();
-        shared.log.fill_reserve();
-        let mut store = Self {
-            shared,
-            scrubber: Arc::default(),
-            raft_logs,
-            cache: RecordCache::new(budget.record_cache),
-            leader_tables: TableUsage::default(),
-            caches_bytes_max: budget.record_cache,
-            loads: Loads::default(),
-            lent: None,
-            inline: InlineLoads::default(),
-            unindexed: UnindexedCommits::default(),
-            long_range: None,
-            memory: MemoryRecords::default(),
-            budget,
-            discards: Vec::new(),
-            writer: None,
-            threads: Vec::new(),
-            cache_hits: 0,
-            cache_misses: 0,
-            records_written: 0,
-            keeper: Arc::new(Mutex::new(keeper)),
-        };
-        store.fit_cache();
-        let begun = store.start_threads(options.clone(), writer, full_segments);
-        begun.map_err(OpenError::io(dir))?;
-        Ok(Opened { store, boot })
-    }
-
-    fn start_threads(
-        &mut self,
-        options: StoreOptions,
-        writer: Writer,
-        full_segments: Receiver<Arc<IndexedSegment>>,
-    ) -> io::Result<()> {
-        let (to_merger, flushed) = channel();
-        let memtable_bytes_max = self.budget.names;
-        self.spawn("torc-flusher", move |shared| {
-            flush::flush(shared, memtable_bytes_max, &full_segments, &to_merger)
-        })?;
-        self.spawn("torc-merger", move |shared| compaction::merge(shared, &flushed))?;
-        self.spawn("torc-watch", move |shared| watch(shared, &options))?;
-        self.spawn("torc-prober", probe)?;
-        let keeper = Arc::clone(&self.keeper);
-        self.spawn(KEEPER_THREAD, move |shared| keep(shared, &keeper))?;
-        for _ in 0..LOADERS {
-            self.spawn("torc-loader", |shared| shared.loaders.run(shared))?;
-        }
-        self.spawn("torc-read-ahead", |shared| shared.read_ahead_helper.run(shared))?;
-        self.spawn("torc-reader", |shared| shared.reader.run(shared))?;
-        self.spawn("torc-background", |shared| {
-            give_way();
-            shared.background.run(shared);
-        })?;
-        self.spawn("torc-scrubber", |shared| {
-            give_way();
-            shared.scrub_reader.run(shared);
-        })?;
-        self.writer = Some(Builder::new().name("torc-writer".into()).spawn(|| writer.run())?);
-        Ok(())
-    }
-
-    fn spawn(&mut self, name: &str, run: impl FnOnce(&Shared) + Send + 'static) -> io::Result<()> {
-        let thread = Builder::new().name(name.into());
-        let shared = Arc::clone(&self.shared);
-        self.threads.push(thread.spawn(move || run(&shared))?);
-        Ok(())
-    }
-
-    /// Performs an operation. Returns its answer, or `None` if that will come through [`Completions::stored`].
+    /// Performs an operation. Returns its answer, or `None` if that will come through [`crate::Completions::stored`].
     pub fn submit(&mut self, token: Token, op: StoreOp) -> Option<StoreReply> {
         let reply = self.gather(token, op);
         self.write_out();
@@ -254,16 +133,22 @@ impl Store {
             StoreOp::Summarize(ask) if is_in_memory => self.gather(token, ask.scan()).map(|page| ask.reduce(page)),
             StoreOp::HashRange(ask) if is_in_memory => self.gather(token, ask.scan()).map(|page| ask.reduce(page)),
             StoreOp::HashRange(ask) => {
-                let scan = Scan::forwards(&ask.range, ask.records_max, &self.shared);
+                let scan = Scan::of_hashes(&ask, &self.shared);
                 let read = move |_: &Shared| scan.hashes(&ask).map(StoreReply::Page);
                 self.shared.background.push(token, read);
                 None
             }
             StoreOp::Summarize(ask) => {
-                let scan = Scan::forwards(&ask.range, ask.records_max, &self.shared);
+                let scan = Scan::of_outlines(&ask.range, ask.records_max, &self.shared);
                 self.shared.reader.push(token, move |shared| {
                     scan.summary(&ask, &shared.tombstones_passed).map(StoreReply::Page)
                 });
+                None
+            }
+            StoreOp::ScanFronts(ask) => {
+                let scan = Scan::of_outlines(&ask.range, ask.records_max, &self.shared);
+                let read = move |shared: &Shared| scan.fronts(&shared.tombstones_passed).map(StoreReply::Page);
+                self.shared.reader.push(token, read);
                 None
             }
             StoreOp::Commit {
@@ -344,8 +229,14 @@ impl Store {
     pub fn stats(&self) -> StoreStats {
         let log_bytes = self.shared.log.disk_bytes();
         let names_bytes = lock(&self.shared.unflushed).bytes() as u64;
+        let tables = &self.shared.tables;
+        let values = tables.values.files();
+        let bad_files = [&tables.read_errors.bad_files, &tables.values.common.bad_files];
         StoreStats {
-            disk_bytes: self.shared.tables.disk_bytes() + log_bytes,
+            disk_bytes: tables.disk_bytes() + log_bytes,
+            values_bytes: values.bytes(),
+            values_garbage_bytes: values.garbage_bytes(),
+            unconverted_bytes: tables.blob_bytes(),
             log_bytes,
             cache_bytes: self.cache.bytes() + self.leader_tables.bytes,
             cache_entries: self.cache.len() as u64 + self.leader_tables.records,
@@ -355,8 +246,8 @@ impl Store {
             records_written: self.records_written,
             read_errors: self.shared.tables.read_errors.count.load(Relaxed),
             unreadable_files: self.shared.tables.read_errors.files() as u64,
-            damaged_files: self.shared.tables.read_errors.bad_files.found.load(Relaxed),
-            unrepaired_files: self.shared.tables.read_errors.bad_files.unrepaired() as u64,
+            damaged_files: bad_files.iter().map(|files| files.found.load(Relaxed)).sum(),
+            unrepaired_files: bad_files.iter().map(|files| files.unrepaired() as u64).sum(),
             queue_depth: self.shared.queue.len() as u64,
             out_of_service: self.shared.is_out_of_service(),
             ..*lock(&self.shared.stats)
@@ -367,6 +258,11 @@ impl Store {
     pub fn set_has_clients(&self, has_clients: bool) {
         let is_space_short = self.shared.is_space_short.load(Relaxed);
         self.shared.tables.allow_rests(has_clients && !is_space_short);
+    }
+
+    /// Lets the directory rise to [`FORMAT`] with the next commit. No earlier release can open it from then on.
+    pub fn allow_newest_format(&self) {
+        self.shared.format.ask_for(FORMAT);
     }
 
     /// The injected faults, which the caller may change.
@@ -496,8 +392,8 @@ impl Store {
         None
     }
 
-    /// Must be called with every answer of [`Completions::stored`] before it is used: this caches a loaded record, and
-    /// lets the Raft logs release their segments. Returns the other operations that get the same answer.
+    /// Must be called with every answer of [`crate::Completions::stored`] before it is used: this caches a loaded
+    /// record, and lets the Raft logs release their segments. Returns the other operations that get the same answer.
     #[must_use]
     pub fn answered(&mut self, token: Token, reply: &StoreReply) -> Others {
         self.raft_logs.answered(token, reply, &self.shared);
@@ -567,7 +463,7 @@ impl Drop for Store {
     fn drop(&mut self) {
         self.close();
         for thread in self.threads.drain(..) {
-            // Wake the health watchdog, the prober and the keeper from their pauses.
+            // Wake the threads that work now and then from their pauses.
             thread.thread().unpark();
             thread.join().expect("no panic");
         }

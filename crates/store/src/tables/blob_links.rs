@@ -1,9 +1,9 @@
-//! Blob links: which value files each table points to. Long values are *separated*: they lie in such files, outside the
+//! Blob links: which blob files each table points to. Long values are *separated*: they lie in such files, outside the
 //! tables. A repair needs the links of tables that are damaged, so they are read while a table is new, and kept in
 //! memory.
 //!
-//! A table's own list of its links has no checksum, so no value file may go on its word until it is verified. All lists
-//! are right if they *balance*: each value file has as many values as the lists claim, plus those that the manifest
+//! A table's own list of its links has no checksum, so no blob file may go on its word until it is verified. All lists
+//! are right if they *balance*: each blob file has as many values as the lists claim, plus those that the manifest
 //! counts as garbage. That takes no reads. If they don't balance, the links are counted in the tables' entries.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,7 +24,7 @@ use crate::tables::lookup::TableReader;
 use crate::tables::merge_control::MergeControl;
 use crate::tables::runs::{Run, TreeSnapshot};
 
-/// For the number of each value file, a count of its values.
+/// For the number of each blob file, a count of its values.
 type Counts = BTreeMap<u64, u64>;
 
 struct Links {
@@ -70,7 +70,7 @@ impl BlobLinks {
         *lock(&self.snapshot) = Arc::downgrade(snapshot);
     }
 
-    /// False if the table is verified to point to none of these value files.
+    /// False if the table is verified to point to none of these blob files.
     pub(crate) fn may_point_to(&self, table: TableId, files: &BTreeSet<u64>) -> bool {
         let tables = lock(&self.tables);
         let verified = tables.get(&table).filter(|links| links.is_verified);
@@ -79,7 +79,7 @@ impl BlobLinks {
             .any(|file| verified.is_none_or(|links| links.counts.contains_key(file)))
     }
 
-    /// The numbers of the value files that a table seems to point to.
+    /// The numbers of the blob files that a table seems to point to.
     pub(crate) fn files_of(&self, table: TableId) -> Vec<u64> {
         let tables = lock(&self.tables);
         let links = tables.get(&table);
@@ -92,11 +92,11 @@ impl BlobLinks {
         self.verify_in(&self.inventory()?)
     }
 
-    /// Fails unless the list in each table's file is right. A merge has read those lists to choose the value files
+    /// Fails unless the list in each table's file is right. A merge has read those lists to choose the blob files
     /// that it deletes. A table with a wrong list is noted for its rewrite.
     pub(crate) fn verify_lists(&self) -> io::Result<()> {
         let inventory = self.inventory()?;
-        // A merge chooses only value files that have garbage.
+        // A merge chooses only blob files that have garbage.
         if inventory.garbage.is_empty() {
             return Ok(());
         }
@@ -109,7 +109,7 @@ impl BlobLinks {
             let verified = verified.ok_or_else(|| damaged(format_args!("{path} has blocks that can't be read")))?;
             if verified.counts != listed {
                 self.errors.bad_files.record(&table.path, Verdict::Damaged);
-                return Err(damaged(format_args!("{path} has a wrong list of value files")));
+                return Err(damaged(format_args!("{path} has a wrong list of blob files")));
             }
         }
         Ok(())
@@ -199,7 +199,7 @@ fn read_list(table: &Table) -> io::Result<Counts> {
     Ok(counts)
 }
 
-/// The dead values of each value file. `lsm-tree` shows their number only in the form that its manifest has:
+/// The dead values of each blob file. `lsm-tree` shows their number only in the form that its manifest has:
 ///
 /// ```text
 /// | files u32 LE | each: | its number u64 LE | values u32 LE | bytes u64 LE | bytes on the disk u64 LE |

@@ -1,4 +1,4 @@
-//! Blob pointers: a long value is *separated*, which means that it lies in a value file and its table only points to
+//! Blob pointers: a long value is *separated*, which means that it lies in a blob file and its table only points to
 //! it. This decodes such a pointer, since `lsm-tree` keeps the fields private.
 //!
 //! ```text
@@ -20,7 +20,7 @@ pub(super) struct BlobPointer {
 }
 
 impl BlobPointer {
-    /// The path of the value file, for a tree in `dir`.
+    /// The path of the blob file, for a tree in `dir`.
     pub(crate) fn path(&self, dir: &Path) -> PathBuf {
         dir.join(format!("blobs/{}", self.file))
     }

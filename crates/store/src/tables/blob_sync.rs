@@ -1,7 +1,7 @@
-//! Syncs the folder of value files before a manifest names new ones: `lsm-tree` syncs only the files themselves. In a
+//! Syncs the folder of blob files before a manifest names new ones: `lsm-tree` syncs only the files themselves. In a
 //! merge, the one hook between its last new file and its manifest is the end of its compaction filter. So its new
 //! files are also held open from there. The filter is also the first hook after a merge has read the tables' lists of
-//! value files, so it has those verified.
+//! blob files, so it has those verified.
 
 use std::fs::File;
 use std::io;
@@ -76,7 +76,7 @@ impl CompactionFilter for SyncingFilter {
 
     /// This hook can't return an error. `lsm-tree` holds no lock here, and `guard` makes an error of an unwind.
     fn finish(mut self: Box<Self>) {
-        // A merge that keeps no record deletes value files too.
+        // A merge that keeps no record deletes blob files too.
         if let Err(error) = self.verify_lists_once() {
             resume_unwind(Box::new(error.to_string()));
         }

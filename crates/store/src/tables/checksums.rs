@@ -1,4 +1,4 @@
-//! Verifies the parts of a table or a value file by their own checksums. Such a file is a list of named sections, most
+//! Verifies the parts of a table or a blob file by their own checksums. Such a file is a list of named sections, most
 //! of which consist of blocks or of values.
 
 use std::fs::File;
@@ -12,14 +12,14 @@ use twox_hash::XxHash3_128;
 
 use crate::disk::direct_io::DiskReader;
 use crate::disk::errors::damaged;
+use crate::tables::blob_files;
 use crate::tables::error::guard;
-use crate::tables::values;
 
 /// The list of sections lies within this many bytes of a file's end.
 const END_BYTES_MAX: u64 = 4 << 10;
-/// An entry of a table's list of value files is four u64.
+/// An entry of a table's list of blob files is four u64.
 const LINK_BYTES: u64 = 32;
-/// The footer of a value file begins with these bytes.
+/// The footer of a blob file begins with these bytes.
 pub(super) const META: [u8; 4] = *b"META";
 
 /// The checksum of a whole file, as a manifest has it.
@@ -91,7 +91,7 @@ fn verify_section(sections: &sfa::Reader, section: &TocEntry, mut bytes: Take<im
             b"linked_blob_files" => return verify_link_count(bytes),
             b"table_version" => break,
             _ if is_table => verify_block(&mut bytes)?,
-            b"data" => _ = values::verify_next(&mut bytes)?,
+            b"data" => _ = blob_files::verify_next(&mut bytes)?,
             _ => {
                 let mut magic = [0; 4];
                 bytes.read_exact(&mut magic)?;
@@ -105,12 +105,12 @@ fn verify_section(sections: &sfa::Reader, section: &TocEntry, mut bytes: Take<im
     Ok(())
 }
 
-/// `lsm-tree` allocates by the count that begins a table's list of value files.
+/// `lsm-tree` allocates by the count that begins a table's list of blob files.
 fn verify_link_count(mut list: Take<impl Read>) -> lsm_tree::Result<()> {
     let mut count = [0; 4];
     list.read_exact(&mut count)?;
     if u64::from(u32::from_le_bytes(count)) * LINK_BYTES != list.limit() {
-        return Err(damaged("its list of value files has the wrong length").into());
+        return Err(damaged("its list of blob files has the wrong length").into());
     }
     Ok(())
 }

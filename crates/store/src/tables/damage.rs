@@ -14,7 +14,7 @@ use itertools::Itertools;
 use lsm_tree::AbstractTree;
 use lsm_tree::compaction::MoveDown;
 use torc_core::model::key::RecordKey;
-use torc_core::model::storage::{Corruption, Direction, StoreError};
+use torc_core::model::storage::{Corruption, StoreError};
 
 use crate::base::lock::lock;
 use crate::base::ranges::NameRange;
@@ -156,7 +156,7 @@ impl Tables {
             let _ = FileVerifier::default().verify(self, number, &file, || false);
         }
         while self.mend(Instant::now(), &|_| false) {}
-        let mut entries = self.entries(b"", None, Direction::Forwards, |_| true);
+        let mut entries = self.entries(b"");
         !entries.all(|entry| entry.is_ok_and(|(_, stored)| stored.as_deref() != Some(NO_RECORD)))
     }
 

@@ -1,5 +1,5 @@
 //! The files of the tables: their list, and their size on disk. The node's metadata (*facts*) has tables of its own,
-//! and long values are *separated* from their tables into value files.
+//! and long values are *separated* from their tables into blob files.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -14,7 +14,7 @@ use crate::tables::trash;
 use crate::tables::tree::Tree;
 use crate::tables::trees::Tables;
 
-/// These bits keep the numbers of files distinct. Value files sort after tables, and the files of facts after all
+/// These bits keep the numbers of files distinct. Blob files sort after tables, and the files of facts after all
 /// others.
 const BLOBS: u64 = 1 << 62;
 const FACTS: u64 = 1 << 63;
@@ -44,13 +44,13 @@ impl Tables {
 
     /// What the tables take on disk.
     pub(crate) fn disk_bytes(&self) -> u64 {
-        self.records.read().tree.disk_space() + self.facts.read().tree.disk_space()
+        self.records.read().tree.disk_space() + self.facts.read().tree.disk_space() + self.values.files().bytes()
     }
 
     /// The size of the files that belong to no table: what running flushes and merges have written so far, and the
     /// replaced files that wait for deletion in the trash.
     pub(crate) fn unfinished_bytes(&self) -> u64 {
-        [&self.records, &self.facts].map(unfinished_bytes).iter().sum()
+        [&self.records, &self.facts].map(unfinished_bytes).iter().sum::<u64>() + self.values.unfinished_bytes()
     }
 }
 
@@ -78,7 +78,7 @@ fn files_of(tree: &Tree) -> BTreeMap<u64, TableFile> {
     for table in version.iter_tables() {
         let names = names_of(table);
         for number in tree.links.files_of(table.id()) {
-            // A value file that the manifest lacks is listed too, so that a scrub finds it damaged.
+            // A blob file that the manifest lacks is listed too, so that a scrub finds it damaged.
             let blobs = files.entry(BLOBS | (number % BLOBS)).or_default();
             blobs.path = tree.dir.join(format!("blobs/{number}"));
             blobs.names.push(names.clone());

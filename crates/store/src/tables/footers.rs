@@ -21,7 +21,7 @@ use crate::tables::checksums::META;
 use crate::tables::error::{guard, is_lost};
 use crate::tables::folders::FOLDERS;
 use crate::tables::table_writer::TableWriter;
-use crate::tables::{checksums, manifest, values};
+use crate::tables::{blob_files, checksums, manifest};
 
 #[derive(Default)]
 pub(super) struct Outcome {
@@ -43,7 +43,7 @@ pub(super) fn rebuild(dir: &Path, manifest_number: u64, block_bytes: u32) -> io:
             }
             let rebuilt = ensure_room(&path).and_then(|()| match folder {
                 "tables" => rebuild_table(&path, number, block_bytes),
-                _ => rebuild_value_file(&path, number),
+                _ => rebuild_blob_file(&path, number),
             });
             match rebuilt {
                 Ok(()) => {
@@ -124,7 +124,7 @@ fn next_block(table: &mut BufReader<File>) -> lsm_tree::Result<Option<Vec<Intern
     Ok(Some(entries))
 }
 
-/// What the footer of a value file says of its data. `lsm-tree` deletes the file when its garbage reaches these sums.
+/// What the footer of a blob file says of its data. `lsm-tree` deletes the file when its garbage reaches these sums.
 #[derive(Default)]
 struct Totals {
     data_bytes: u64,
@@ -135,7 +135,7 @@ struct Totals {
     last_name: Vec<u8>,
 }
 
-fn rebuild_value_file(path: &Path, number: u64) -> io::Result<()> {
+fn rebuild_blob_file(path: &Path, number: u64) -> io::Result<()> {
     let totals = guard(|| count_values(path))?;
     let metadata = guard(|| encode_metadata(number, &totals))?;
     let mut data = File::open(path)?.take(totals.data_bytes);
@@ -157,7 +157,7 @@ fn count_values(path: &Path) -> lsm_tree::Result<Totals> {
     let mut file = BufReader::new(File::open(path)?);
     let mut totals = Totals::default();
     loop {
-        let value = values::verify_next(&mut file)?;
+        let value = blob_files::verify_next(&mut file)?;
         if totals.values == 0 {
             totals.first_name.clone_from(&value.name);
         }

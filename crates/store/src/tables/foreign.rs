@@ -1,5 +1,5 @@
 //! Keeps other programs' files from `lsm-tree` while it opens a tree. It would refuse any name among its tables and
-//! value files that is no number, and delete every number that it does not know and every `v*` beside its manifest.
+//! blob files that is no number, and delete every number that it does not know and every `v*` beside its manifest.
 //! It passes over names that begin with `._`, so foreign files have such a name for that time.
 
 use std::ffi::OsStr;
@@ -15,7 +15,7 @@ use crate::tables::folders::{FOLDERS, number_of};
 use crate::tables::manifest;
 
 const HIDDEN: &str = "._hidden.";
-/// How a table begins, a value file, and either of them if a power failure has left it unwritten.
+/// How a table begins, a blob file, and either of them if a power failure has left it unwritten.
 const BEGINNINGS: [&[u8; 3]; 3] = [b"LSM", b"BLO", &[0; 3]];
 
 /// When this is dropped, the hidden files of a tree get their names back, also those that a crash has left hidden.
@@ -32,7 +32,7 @@ pub(super) fn hide(dir: &Path, manifest_number: u64) -> io::Result<Hidden<'_>> {
         }
     }
     for folder in FOLDERS.map(|folder| dir.join(folder)) {
-        // Without the folder of its value files, `lsm-tree` would forget them all in silence.
+        // Without the folder of its blob files, `lsm-tree` would forget them all in silence.
         std::fs::create_dir_all(&folder)?;
         for path in paths_in(&folder)? {
             if let Some(number) = number_of(name_of(&path))

@@ -2,15 +2,15 @@
 //! estimate comes from the tables themselves, so it survives a restart: their tombstones are counted, and a sample of
 //! each table's *names* (storage keys) is looked up in the older ones.
 //!
-//! Long values are *separated* from the tables into value files, whose garbage `lsm-tree` counts itself.
+//! `lsm-tree` counts the garbage of blob files itself. That of value files is left to the cleaner.
 
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
-use lsm_tree::AbstractTree;
 use lsm_tree::compaction::PullDown;
+use lsm_tree::{AbstractTree, InternalValue};
 
 use crate::base::lock::lock;
 use crate::disk::page_cache::Wait;
@@ -42,7 +42,7 @@ const ESTIMATE_TIME_MAX: Duration = Duration::from_millis(300);
 /// What a merge of all tables would free and what it would read, in bytes.
 pub(crate) struct Garbage {
     pub bytes: u64,
-    /// The part of `bytes` that is known to lie in value files. Only a merge of all tables can rewrite those.
+    /// The part of `bytes` that is known to lie in blob files. Only a merge of all tables can rewrite those.
     values_bytes: u64,
     /// What the merge would read. Separated values don't count: they stay where they are unless a quarter of their file
     /// is garbage.
@@ -54,7 +54,7 @@ impl Garbage {
         self.bytes >= GARBAGE_BYTES_MIN.max(self.read_bytes / GARBAGE_PART_MIN)
     }
 
-    /// Whether to continue merging ranges. The threshold is half that for beginning, and garbage in value files does
+    /// Whether to continue merging ranges. The threshold is half that for beginning, and garbage in blob files does
     /// not count.
     pub(crate) fn is_worth_a_range(&self) -> bool {
         self.bytes - self.values_bytes >= GARBAGE_BYTES_MIN.max(self.read_bytes / (2 * GARBAGE_PART_MIN))
@@ -95,7 +95,11 @@ impl Tables {
 
     /// How many bytes become garbage if the name is written again.
     pub(crate) fn stored_bytes(&self, name: &[u8]) -> u64 {
-        stored_bytes(&self.tree_of(name).read(), 0, name)
+        let current = self.tree_of(name).read();
+        newest(&current, 0, name).map_or(0, |found| {
+            let pointer = current.values.pointer_of(&found);
+            merged_bytes(&found) + pointer.map_or(0, |pointer| pointer.frame_bytes.into())
+        })
     }
 
     /// Merges all tables into the last level, which also drops tombstones. False if they don't fit into half of
@@ -103,7 +107,7 @@ impl Tables {
     pub(crate) fn compact(&self, kind: TreeKind, space: u64) -> io::Result<bool> {
         let tree = self.tree(kind);
         let mut values_before = None;
-        // The first merge only finds the garbage in value files. The following ones remove it, a part at a time.
+        // The first merge only finds the garbage in blob files. The following ones remove it, a part at a time.
         loop {
             let space = self.fit_into(space) / 2;
             tree.control.may_wait.store(true, Relaxed);
@@ -112,10 +116,7 @@ impl Tables {
             if !merged? {
                 return Ok(false);
             }
-            if tree.read().tree.stale_blob_bytes() > 0 {
-                // Level 1 is empty, but any merge deletes the value files that hold only garbage.
-                merge_by(tree, |tree| tree.compact(Arc::new(PullDown(1, 1)), NEWEST))?;
-            }
+            drop_dead_blob_files(tree)?;
             let values = tree.read().tree.stale_blob_bytes();
             if values_before.replace(values).is_some_and(|before| values >= before) {
                 lock(&tree.estimate).values_left = values;
@@ -127,6 +128,14 @@ impl Tables {
             }
         }
     }
+}
+
+/// Level 1 is empty except in huge stores, but any merge deletes the blob files that hold only garbage.
+pub(super) fn drop_dead_blob_files(tree: &Tree) -> io::Result<()> {
+    if tree.read().tree.stale_blob_bytes() > 0 {
+        merge_by(tree, |tree| tree.compact(Arc::new(PullDown(1, 1)), NEWEST))?;
+    }
+    Ok(())
 }
 
 /// Merges all tables into the last level. False if the result would not fit into `space`, or if nothing was merged.
@@ -164,18 +173,24 @@ fn replaced_by(tree: &Tree, table: &TableReader) -> u64 {
     let replaced = sample.into_iter().map(|(name, weight)| {
         let current = tree.read();
         let own = current.run_of(table);
-        weight * own.map_or(0, |own| stored_bytes(&current, own + 1, &name)) as f64
+        weight
+            * own
+                .and_then(|own| newest(&current, own + 1, &name))
+                .map_or(0, |found| merged_bytes(&found)) as f64
     });
     replaced.sum::<f64>() as u64
 }
 
-/// The size of a name's newest record, in the runs from `first_run` on.
-fn stored_bytes(current: &TreeSnapshot, first_run: usize, name: &[u8]) -> u64 {
+/// A name's newest record, in the runs from `first_run` on.
+fn newest(current: &TreeSnapshot, first_run: usize, name: &[u8]) -> Option<InternalValue> {
     let found = guard(|| current.find(first_run, name, Wait::Always)).ok().flatten();
-    found.filter(|found| !found.is_tombstone()).map_or(0, |found| {
-        let separated = blob_pointer::pointer_of(&found).map_or(0, |pointer| pointer.bytes);
-        ENTRY_BYTES + (name.len() + found.value.len()) as u64 + separated
-    })
+    found.filter(|found| !found.is_tombstone())
+}
+
+/// What a merge frees by dropping an entry.
+fn merged_bytes(entry: &InternalValue) -> u64 {
+    let in_blob_file = blob_pointer::pointer_of(entry).map_or(0, |pointer| pointer.bytes);
+    ENTRY_BYTES + (entry.key.user_key.len() + entry.value.len()) as u64 + in_blob_file
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! Holds the tables and value files of a tree open, so that one that is deleted, renamed or replaced can be put back.
+//! Holds the tables and blob files of a tree open, so that one that is deleted, renamed or replaced can be put back.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -22,6 +22,8 @@ use crate::tables::runs::TreeSnapshot;
 
 /// A tree holds this many files under any limit. They are part of [`crate::OPEN_FILES_MAX`].
 const HELD_FILES_MIN: usize = 8;
+/// The value files of about 4 TB. The cache of open tables takes memory for its whole capacity.
+const SPARE_FILES_MAX: usize = 1 << 17;
 
 /// The file descriptors of this process that are for its clients.
 static CLIENT_FILES: AtomicUsize = AtomicUsize::new(0);
@@ -31,14 +33,19 @@ pub fn leave_files_to_clients(count: usize) {
     CLIENT_FILES.store(count, Relaxed);
 }
 
-/// How many files a store holds open beyond [`crate::OPEN_FILES_MAX`], to save them if they are deleted: an eighth of
-/// what the process may open beyond its clients and the customary 1,024.
+/// How many files a store holds open beyond [`crate::OPEN_FILES_MAX`]: tables to save them if they are deleted, tables
+/// for later reads, and value files for both.
 #[must_use]
 pub fn held_files_max() -> usize {
+    3 * spare_files()
+}
+
+/// An eighth of what the process may open beyond its clients and the customary 1,024, as far as a store has use for it.
+pub(super) fn spare_files() -> usize {
     let limit = getrlimit(Resource::Nofile)
         .current
         .map_or(usize::MAX, |files| files as usize);
-    limit.saturating_sub(CLIENT_FILES.load(Relaxed)).saturating_sub(1_024) / 8
+    SPARE_FILES_MAX.min(limit.saturating_sub(CLIENT_FILES.load(Relaxed)).saturating_sub(1_024) / 8)
 }
 
 #[derive(Clone, Copy)]
@@ -75,7 +82,7 @@ pub(super) struct HeldFiles {
 
 impl HeldFiles {
     pub(crate) fn of(snapshot: &TreeSnapshot) -> Self {
-        Self::bounded(snapshot, HELD_FILES_MIN + held_files_max())
+        Self::bounded(snapshot, HELD_FILES_MIN + spare_files())
     }
 
     pub(crate) fn bounded(snapshot: &TreeSnapshot, handles_max: usize) -> Self {

@@ -37,6 +37,17 @@ impl Tree {
         self.table_sizes.of(all, largest)
     }
 
+    /// [`Self::table_bytes`], unless small flushes have made that smaller than usual.
+    pub(crate) fn full_table_bytes(&self) -> u64 {
+        self.table_bytes().max(self.table_sizes.usual_bytes)
+    }
+
+    /// True if a merge of all tables is no larger than an ordinary one may be.
+    pub(crate) fn is_small(&self) -> bool {
+        let version = self.read().tree.current_version();
+        version.iter_levels().map(|level| level.size()).sum::<u64>() <= WHOLE_TABLES_MAX * self.full_table_bytes()
+    }
+
     /// The strategy of ordinary merges. The levels grow by equal factors up to the size that the last one has now, as
     /// with RocksDB's dynamic level sizes. With fixed sizes the level above the last may be as large as the last, and
     /// half of the tree garbage.
@@ -97,7 +108,7 @@ fn next_range(tree: &Tree, space: u64) -> Option<Leveled> {
     let index = tree.read().tree.clone();
     let version = index.current_version();
     let table_bytes = tree.table_bytes();
-    if version.iter_levels().map(|level| level.size()).sum::<u64>() <= WHOLE_TABLES_MAX * table_bytes {
+    if tree.is_small() {
         return None;
     }
     // With a threshold of 0 every level is allowed 0 bytes. Of levels that are equally overfull, the lowest is taken.
@@ -144,7 +155,7 @@ mod tests {
     fn small_tables() -> (TempDir, Tables) {
         let dir = directory();
         let mut tables = Tables::open(dir.path(), 1 << 20).expect("new");
-        tables.records.table_sizes.least_bytes = TABLE_BYTES;
+        tables.records.table_sizes.usual_bytes = TABLE_BYTES;
         (dir, tables)
     }
 

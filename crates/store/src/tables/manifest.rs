@@ -37,7 +37,7 @@ pub(super) struct ListedTable {
 pub(super) struct Replacement {
     /// The tables that go, each with the one that takes its place, if any. That has no name outside its range.
     pub tables: BTreeMap<TableId, Option<ListedTable>>,
-    /// The numbers of the value files that go.
+    /// The numbers of the blob files that go.
     pub dropped_values: BTreeSet<u64>,
 }
 
@@ -78,7 +78,7 @@ pub(super) fn write_next(dir: &Path, number: u64, tree: &AnyTree, replacement: &
         new.start(section.name())?;
         match section.name() {
             b"tables" => new.write_all(&list_tables(tree, replacement))?,
-            b"blob_files" => new.write_all(&list_value_files(tree, replacement))?,
+            b"blob_files" => new.write_all(&list_blob_files(tree, replacement))?,
             _ => _ = io::copy(&mut section.reader(&old)?, &mut new)?,
         }
     }
@@ -106,7 +106,7 @@ fn list_tables(tree: &AnyTree, replacement: &Replacement) -> Vec<u8> {
     list
 }
 
-fn list_value_files(tree: &AnyTree, replacement: &Replacement) -> Vec<u8> {
+fn list_blob_files(tree: &AnyTree, replacement: &Replacement) -> Vec<u8> {
     let version = tree.current_version();
     let kept = version
         .blob_files
@@ -132,13 +132,13 @@ pub(super) fn switch_to(dir: &Path, number: u64) -> io::Result<()> {
     File::open(dir)?.sync_all()
 }
 
-/// The numbers of the tables and of the value files in a verified manifest. [`write_next`] shows the layout.
+/// The numbers of the tables and of the blob files in a verified manifest. [`write_next`] shows the layout.
 pub(super) fn files(dir: &Path, number: u64) -> io::Result<[Vec<u64>; 2]> {
     let path = path(dir, number);
     let manifest = std::fs::read(&path)?;
     let sections = sfa::Reader::from_reader(&mut io::Cursor::new(&manifest)).map_err(unusable)?;
     let mut tables = Vec::new();
-    let mut value_files = Vec::new();
+    let mut blob_files = Vec::new();
     if let Some(section) = sections.toc().section(b"tables") {
         let mut list = section.buf_reader(&path)?;
         for _level in 0..u8::from_le_bytes(read_array(&mut list)?) {
@@ -153,10 +153,10 @@ pub(super) fn files(dir: &Path, number: u64) -> io::Result<[Vec<u64>; 2]> {
     if let Some(section) = sections.toc().section(b"blob_files") {
         let mut list = section.buf_reader(&path)?;
         for _file in 0..u32::from_le_bytes(read_array(&mut list)?) {
-            value_files.push(read_file_number(&mut list)?);
+            blob_files.push(read_file_number(&mut list)?);
         }
     }
-    Ok([tables, value_files])
+    Ok([tables, blob_files])
 }
 
 fn read_file_number(list: &mut impl Read) -> io::Result<u64> {
@@ -171,7 +171,7 @@ fn read_array<const BYTES: usize>(list: &mut impl Read) -> io::Result<[u8; BYTES
     Ok(array)
 }
 
-/// False if the manifest `number` surely has no table or value file with the number `file`.
+/// False if the manifest `number` surely has no table or blob file with the number `file`.
 pub(super) fn may_list(dir: &Path, number: u64, file: u64) -> io::Result<bool> {
     let manifest = std::fs::read(path(dir, number))?;
     Ok(manifest.windows(8).any(|bytes| bytes == file.to_le_bytes()))

@@ -1,13 +1,18 @@
 //! The LSM tree's sorted tables: WAL segments are flushed into them, and they are merged. This is the only module that
 //! knows the crate `lsm-tree`. The node's metadata has its own tree, because a damaged table of records may be
-//! discarded. Long values are *separated*: they lie in value files ("blobs"), and the tables only point to them.
+//! discarded. Long values are *separated*: the tables only point to them. They lie in [value files](crate::values) from
+//! format 9 on. Those of earlier formats, and those of the metadata, lie in the *blob files* of `lsm-tree`.
 
+mod blob_files;
 mod blob_links;
 mod blob_pointer;
 mod blob_sync;
 mod checksums;
+pub(crate) mod cleaning;
+mod conversion;
 mod damage;
 mod data_blocks;
+pub(crate) mod entries;
 pub(crate) mod error;
 pub(crate) mod files;
 mod filter;
@@ -27,6 +32,7 @@ pub(crate) mod repair;
 mod rewrite;
 mod runs;
 mod saving;
+mod separation;
 mod space;
 mod table_sizes;
 mod table_writer;
@@ -35,6 +41,6 @@ pub(crate) mod tests;
 mod trash;
 pub(crate) mod tree;
 pub(crate) mod trees;
-mod values;
+pub(crate) mod value_repair;
 pub(crate) mod verify;
 mod writes;

@@ -15,8 +15,8 @@ use crate::base::lock::lock;
 use crate::disk::page_cache::Wait;
 use crate::tables::trees::Tables;
 
-/// The number of slots for results, to which keys are assigned by their hashes. A slot holds a record of under 4 KiB,
-/// since longer ones lie in files outside the tables, and the helper does not read those.
+/// The number of slots for results, to which keys are assigned by their hashes. A slot holds a record of up to
+/// 16 KiB, since the helper reads no longer ones.
 const SLOTS: usize = 256;
 
 #[derive(Default)]

@@ -1,5 +1,5 @@
 //! One step of the repair of a bad file: chooses the tables to rewrite, and puts their copies in force. A bad table is
-//! rewritten itself. A bad value file goes once all tables that point to it are rewritten. Each step is one change of
+//! rewritten itself. A bad blob file goes once all tables that point to it are rewritten. Each step is one change of
 //! the manifest, before which nothing is deleted. Files that could not be read whole are [`kept`] even then.
 //! A *name* is a storage key.
 
@@ -27,7 +27,7 @@ use crate::tables::runs::Run;
 use crate::tables::tree::Tree;
 use crate::tables::trees::Tables;
 
-/// A step rewrites at most this many tables for a value file, which takes no more space and time than a merge.
+/// A step rewrites at most this many tables for a blob file, which takes no more space and time than a merge.
 pub(super) const STEP_TABLES_MAX: usize = 16;
 /// At most this many damaged records wait for the scrub to report them. Its pass finds the others.
 pub(crate) const REPORTED_RECORDS_MAX: usize = 10_000;
@@ -42,7 +42,7 @@ pub(super) enum Step {
 /// What a step replaces.
 struct Plan {
     tables: Vec<Arc<TableReader>>,
-    /// The numbers of the bad value files.
+    /// The numbers of the bad blob files.
     bad_values: BTreeSet<u64>,
     /// No other tables point to those files, so they go with this step.
     is_last: bool,
@@ -72,7 +72,7 @@ impl Tables {
         let _ = tree.numbers.next();
         let snapshot = tree.read();
         let runs = snapshot.runs.clone();
-        let values = Arc::clone(&snapshot.values);
+        let values = Arc::clone(&snapshot.blobs);
         drop(snapshot);
         let plan = self.plan(tree, &runs, file)?;
         let mut lost = Vec::new();
@@ -117,10 +117,10 @@ impl Tables {
     /// A step reopens the tree. So beside `file` it must replace all files that don't open, however many tables that
     /// takes.
     fn plan(&self, tree: &Tree, runs: &[Run], file: &Path) -> io::Result<Plan> {
-        let mut bad_values = BTreeSet::from_iter(value_file_number(tree, file));
+        let mut bad_values = BTreeSet::from_iter(blob_file_number(tree, file));
         let mut tables_max = STEP_TABLES_MAX;
-        let value_files = Arc::clone(&tree.read().blob_files);
-        for values in value_files.iter() {
+        let blob_files = Arc::clone(&tree.read().blob_files);
+        for values in blob_files.iter() {
             if !self.opens(values.path())? {
                 bad_values.insert(values.id());
                 tables_max = usize::MAX;
@@ -191,7 +191,7 @@ impl Tables {
         // A corrupt list may name any number.
         let version = tree.read().tree.current_version();
         kept_values.retain(|file| version.blob_files.contains_key(*file));
-        // The files are kept even if this step must wait, since a merge may drop a value file meanwhile.
+        // The files are kept even if this step must wait, since a merge may drop a blob file meanwhile.
         kept::mark(&tree.dir, [&rewrite.incomplete, &kept_values])?;
         for names in [&mut rewrite.corrupt, &mut rewrite.unreachable] {
             names.retain(|name| !is_in_log(name) && guard(|| tree.read().get(name, Wait::Always)).is_err());
@@ -209,7 +209,7 @@ impl Tables {
     }
 }
 
-/// The value files to which only wholly lost tables point. Their values in other files don't count as garbage: nothing
+/// The blob files to which only wholly lost tables point. Their values in other files don't count as garbage: nothing
 /// verifies the lengths in a list, and with too much garbage `lsm-tree` would delete a file that is in use.
 fn orphaned_values(tree: &Tree, runs: &[Run], replacement: &Replacement) -> io::Result<BTreeSet<u64>> {
     let tables = runs.iter().flat_map(|run| run.iter()).map(|table| table.id());
@@ -226,6 +226,6 @@ fn orphaned_values(tree: &Tree, runs: &[Run], replacement: &Replacement) -> io::
     Ok(files)
 }
 
-fn value_file_number(tree: &Tree, file: &Path) -> Option<u64> {
+fn blob_file_number(tree: &Tree, file: &Path) -> Option<u64> {
     file.strip_prefix(tree.dir.join("blobs")).ok()?.to_str()?.parse().ok()
 }

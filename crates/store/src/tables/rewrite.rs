@@ -1,6 +1,6 @@
 //! Copies what is intact of a table into a new one, which can take its place. A *name* is a storage key.
 //!
-//! - The values of a damaged value file move into the table itself, so that nothing points to that file any more.
+//! - The values of a damaged blob file move into the table itself, so that nothing points to that file any more.
 //! - A corrupt value becomes [`NO_RECORD`]: a damaged record, which is unknown and not absent.
 //! - So does each older version that a damaged block may have replaced or removed. Else it would come back.
 
@@ -16,6 +16,7 @@ use crate::base::ranges::NameRange;
 use crate::disk::errors::damaged;
 use crate::disk::page_cache::Wait;
 use crate::disk::read_errors::ReadErrors;
+use crate::tables::blob_files::{BlobFiles, Unread};
 use crate::tables::blob_pointer;
 use crate::tables::data_blocks::{DataBlocks, Intact};
 use crate::tables::error::guard;
@@ -23,17 +24,16 @@ use crate::tables::lookup::TableReader;
 use crate::tables::runs::Run;
 use crate::tables::table_writer::TableWriter;
 use crate::tables::tree::Tree;
-use crate::tables::values::{Unread, ValueFiles};
 use crate::wal::format::NO_RECORD;
 
 /// The rewrite of some tables of a tree, during which no merge may run.
 pub(super) struct Rewrite<'a> {
     pub tree: &'a Tree,
-    /// The tree's runs and value files. Holding its snapshot would keep flushes from ending.
+    /// The tree's runs and blob files. Holding its snapshot would keep flushes from ending.
     pub runs: &'a [Run],
-    pub values: &'a ValueFiles,
+    pub values: &'a BlobFiles,
     pub errors: &'a ReadErrors,
-    /// The numbers of the value files that are to go.
+    /// The numbers of the blob files that are to go.
     pub bad_values: &'a BTreeSet<u64>,
     /// The names that may be lost with damaged blocks. The node still vouches for all others.
     pub may_lose: &'a [NameRange],
@@ -69,7 +69,7 @@ impl Rewrite<'_> {
         writer.finish()
     }
 
-    /// Replaces a pointer into a bad value file with the value itself.
+    /// Replaces a pointer into a bad blob file with the value itself.
     fn with_value(&mut self, entry: InternalValue) -> io::Result<InternalValue> {
         let pointer = blob_pointer::pointer_of(&entry);
         let Some(pointer) = pointer.filter(|pointer| self.bad_values.contains(&pointer.file)) else {

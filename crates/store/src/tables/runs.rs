@@ -2,7 +2,7 @@
 //! locked while it syncs a new manifest: for a tenth of a second and more under load, during which every read would
 //! wait.
 //!
-//! A *name* is a storage key. A *separated* value is a long one that lies in a value file, to which its table points.
+//! A *name* is a storage key. A *separated* value is a long one, to which its table only points.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -15,20 +15,19 @@ use itertools::Itertools;
 use lsm_tree::merge::Merger;
 use lsm_tree::mvcc_stream::MvccStream;
 use lsm_tree::table::filter::standard_bloom::Builder;
-use lsm_tree::{AbstractTree, AnyTree, BlobFile, BoxedIterator, InternalValue, Slice, Table};
+use lsm_tree::{AbstractTree, AnyTree, BlobFile, BoxedIterator, InternalValue, Slice, Table, ValueType};
 use torc_core::model::storage::Direction;
 
 use crate::disk::page_cache::Wait;
 use crate::disk::read_errors::ReadErrors;
+use crate::tables::blob_files::BlobFiles;
 use crate::tables::blob_pointer;
 use crate::tables::error::noted;
 use crate::tables::filter::ResidentFilter;
 use crate::tables::lookup::TableReader;
-use crate::tables::values::{Unread, ValueFiles};
-use crate::wal::format::NO_RECORD;
-
-/// A name and what is stored under it; `None` is a tombstone.
-type Entry = lsm_tree::Result<(Slice, Option<Slice>)>;
+use crate::values::folder::ValueFolder;
+use crate::values::pointer::Pointer;
+use crate::values::set::ValueSet;
 
 /// Tables whose names don't overlap, in order.
 pub(super) type Run = Arc<[Arc<TableReader>]>;
@@ -50,7 +49,9 @@ pub(super) struct TreeSnapshot {
     /// The files of separated values. Holding them keeps `lsm-tree` from deleting a replaced one before it is
     /// hard-linked into the trash folder, where it is deleted gradually.
     pub blob_files: Arc<[BlobFile]>,
-    pub values: Arc<ValueFiles>,
+    pub blobs: Arc<BlobFiles>,
+    /// Every value that these tables lead to is in these files.
+    pub values: ValueSet,
     errors: Arc<ReadErrors>,
 }
 
@@ -62,6 +63,7 @@ impl TreeSnapshot {
         tree: AnyTree,
         before: Option<&Self>,
         filter_bytes_max: u64,
+        values: Option<&ValueFolder>,
         errors: &Arc<ReadErrors>,
     ) -> Arc<Self> {
         let before = before.filter(|before| before.tree.id() == tree.id());
@@ -77,6 +79,8 @@ impl TreeSnapshot {
             }
         };
         let version = tree.current_version();
+        // The files come second: a flush adds its own before its tables.
+        let values = values.map(ValueFolder::files).unwrap_or_default();
         let runs = version.iter_levels().flat_map(|level| level.iter());
         let runs: Vec<Run> = runs.map(|run| run.iter().map(&mut reader).collect()).collect();
         let readers = runs.iter().flat_map(|run| run.iter());
@@ -86,7 +90,8 @@ impl TreeSnapshot {
             unmerged: version.l0().run_count(),
             pinned_bytes: readers.clone().map(|reader| reader.pinned_bytes()).sum(),
             kept_filter_bytes: readers.map(|reader| reader.kept_filter_bytes()).sum(),
-            values: Arc::new(ValueFiles::new(&tree, &blob_files, errors)),
+            blobs: Arc::new(BlobFiles::new(&tree, &blob_files, errors)),
+            values,
             blob_files,
             errors: Arc::clone(errors),
             runs,
@@ -112,11 +117,14 @@ impl TreeSnapshot {
         let Some(found) = self.find(0, name, wait)? else {
             return Ok(None);
         };
+        if let Some(pointer) = self.values.pointer_of(&found) {
+            return Ok(Some(self.values.read(name, &pointer, wait)?.into()));
+        }
         let Some(pointer) = blob_pointer::pointer_of(&found) else {
             return Ok((!found.is_tombstone()).then(|| Bytes::copy_from_slice(&found.value)));
         };
         wait.allow_unknown()?;
-        let stored = self.values.read(name, &pointer).map_err(io::Error::from)?;
+        let stored = self.blobs.read(name, &pointer).map_err(io::Error::from)?;
         Ok(Some(stored.into()))
     }
 
@@ -151,40 +159,20 @@ impl TreeSnapshot {
         })
     }
 
-    /// The newest entry of each wanted name from `from` up to `end`, tombstones included. A scan of `lsm-tree` would
-    /// skip any number of tombstones in one step, so its work could not be bounded. A damaged separated value comes as
-    /// [`NO_RECORD`], and the scan goes on.
-    pub(crate) fn entries<F>(
+    /// The newest entry of each name from `from` up to `end`, tombstones included, as the tables hold it. A scan of
+    /// `lsm-tree` would skip any number of tombstones in one step, so its work could not be bounded.
+    pub(crate) fn newest(
         &self,
         from: &[u8],
         end: Option<&[u8]>,
         direction: Direction,
-        mut is_wanted: F,
-    ) -> impl Iterator<Item = Entry> + use<F>
-    where
-        F: FnMut(&[u8]) -> bool,
-    {
+    ) -> impl Iterator<Item = lsm_tree::Result<InternalValue>> + use<> {
         let range = (
             Included(Slice::from(from)),
             end.map_or(Unbounded, |end| Excluded(end.into())),
         );
         let runs = self.runs.iter().map(|run| self.read_run(Arc::clone(run), &range));
-        let entries = direction.over(MvccStream::new(Merger::new(runs.collect())));
-        let values = Arc::clone(&self.values);
-        entries
-            .filter_ok(move |entry| is_wanted(&entry.key.user_key))
-            .map(move |entry| {
-                let entry = entry?;
-                let separated =
-                    blob_pointer::pointer_of(&entry).map(|pointer| values.read(&entry.key.user_key, &pointer));
-                let stored = match separated {
-                    Some(Ok(stored)) => Some(stored.into()),
-                    Some(Err(Unread::Corrupt(_) | Unread::Unreachable(_))) => Some(NO_RECORD.into()),
-                    Some(Err(Unread::Transient(error))) => return Err(error.into()),
-                    None => (!entry.is_tombstone()).then_some(entry.value),
-                };
-                Ok((entry.key.user_key, stored))
-            })
+        direction.over(MvccStream::new(Merger::new(runs.collect())))
     }
 
     /// The entries of one run.
@@ -196,6 +184,14 @@ impl TreeSnapshot {
         let range = range.clone();
         let errors = Arc::clone(&self.errors);
         Box::new((first..beyond).flat_map(move |at| read(&run[at], range.clone(), &errors)))
+    }
+}
+
+impl ValueSet {
+    /// Decodes an entry's pointer into these files, if it has one.
+    pub(super) fn pointer_of<'a>(&self, entry: &'a InternalValue) -> Option<Pointer<'a>> {
+        self.pointer(&entry.value)
+            .filter(|_pointer| entry.key.value_type == ValueType::Value)
     }
 }
 

@@ -26,6 +26,7 @@ impl Tables {
             folders.push(tree.dir.clone());
             folders.extend(FOLDERS.map(|folder| tree.dir.join(folder)));
         }
+        folders.push(self.values.common.dir.clone());
         folders
     }
 
@@ -56,7 +57,7 @@ impl Tables {
 
     /// The files that a start would miss.
     pub(crate) fn missing(&self) -> Vec<Missing> {
-        let mut missing = Vec::new();
+        let mut missing = self.values.missing();
         for (tree, otherwise) in [(&self.records, Prospect::Repairable), (&self.facts, Prospect::Lost)] {
             // A reopening deletes files before it says so. Only a suspicion is worth waiting for its end.
             if !missing_of(tree, otherwise).is_empty() {
@@ -101,7 +102,7 @@ impl Tables {
 
     /// Puts back the missing files that can be saved. Their folders must exist.
     pub(crate) fn save(&self) -> io::Result<()> {
-        save(&self.facts).and(save(&self.records))
+        save(&self.facts).and(save(&self.records)).and(self.values.save())
     }
 }
 

@@ -1,6 +1,6 @@
 //! Keeps merges (compactions) within the free disk space. Here `space` is what merges may fill, in bytes.
 //!
-//! Long values are *separated* from the tables into value files. A merge frees the garbage in such a file by *moving*
+//! Long values are *separated* from the tables into blob files. A merge frees the garbage in such a file by *moving*
 //! its live values to a new one, which takes space too.
 
 use std::io;
@@ -37,18 +37,17 @@ impl Tables {
     }
 
     /// The space that the next merge may fill before it deletes its input: all of level 0 and, of the other tables, all
-    /// or about a dozen. Separated values don't count, since they can stay where they are. So garbage never raises this
-    /// reserve.
+    /// or about a dozen. Of separated values, only the one file counts that the cleaner may be writing.
     pub(crate) fn merge_bytes_max(&self) -> u64 {
         let of_one = |tree: &Tree| {
             let version = tree.read().tree.current_version();
             let merged: u64 = version.iter_levels().skip(1).map(|level| level.size()).sum();
-            version.l0().size() + merged.min(MERGED_TABLES_MAX * tree.table_bytes())
+            version.l0().size() + merged.min(MERGED_TABLES_MAX * tree.full_table_bytes())
         };
-        of_one(&self.records) + of_one(&self.facts)
+        of_one(&self.records) + of_one(&self.facts) + self.values.cleaning_bytes_max()
     }
 
-    /// Limits how many values merges move out of value files with garbage, to what fits on the disk and in memory.
+    /// Limits how many values merges move out of blob files with garbage, to what fits on the disk and in memory.
     /// Values get only half of the space that tables don't need, because clients write meanwhile. Returns the space
     /// that is left for tables.
     pub(crate) fn fit_into(&self, space: u64) -> u64 {
@@ -111,7 +110,7 @@ fn reclaim(tree: &Tree, space: u64) -> io::Result<bool> {
             lock(reclaimed).iter_mut().for_each(|now| now.was_merged_wholly = true);
             return tree.major_compact(table_bytes, NEWEST);
         }
-        // Level 1 is empty except in huge stores, but any merge deletes the value files that hold only garbage.
+        // Level 1 is empty except in huge stores, but any merge deletes the blob files that hold only garbage.
         tree.compact(Arc::new(PullDown(1, 1)), NEWEST)
     });
     if !matches!(merged, Ok(true)) {
@@ -134,7 +133,7 @@ pub(super) fn rest_fits(tree: &AnyTree, space: u64, control: &MergeControl) -> l
     Ok(true)
 }
 
-/// The tree without its value files. Its reads return the pointer to a separated value, not the value.
+/// The tree without its blob files. Its reads return the pointer to a separated value, not the value.
 pub(super) fn index_of(tree: &AnyTree) -> &lsm_tree::Tree {
     let (AnyTree::Standard(index) | AnyTree::Blob(BlobTree { index, .. })) = tree;
     index

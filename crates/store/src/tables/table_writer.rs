@@ -13,7 +13,7 @@ use crate::tables::error::guard;
 
 pub(super) struct TableWriter {
     writer: Writer,
-    /// A table's own list of its value files has no checksum, so it is rebuilt from the entries.
+    /// A table's own list of its blob files has no checksum, so it is rebuilt from the entries.
     links: BTreeMap<u64, LinkedFile>,
 }
 

@@ -1,5 +1,5 @@
 //! One `lsm-tree` tree: its configuration, and its recovery from errors. A *name* is a storage key, a *merge* is a
-//! compaction, and *value files* (blobs) hold long values outside the tables.
+//! compaction, and *blob files* (blobs) hold long values outside the tables.
 //!
 //! After an error the manifest on disk is in an unknown state: it may have been switched already, and the next change
 //! would overwrite it. So the tree is reopened before anything else is written, which also removes half-written files.
@@ -21,6 +21,7 @@ use lsm_tree::{
     AbstractTree, AnyTree, Cache, CompressionType, Config, DescriptorTable, KvSeparationOptions, SequenceNumberCounter,
     TableId,
 };
+use torc_core::model::outline::LONG_BYTES;
 
 use crate::base::lock::lock;
 use crate::disk::bad_files::Verdict;
@@ -40,9 +41,8 @@ use crate::tables::merge_control::MergeControl;
 use crate::tables::runs::TreeSnapshot;
 use crate::tables::table_sizes::TableSizes;
 use crate::tables::trash;
+use crate::values::folder::ValueFolder;
 
-/// Values of at least this size are kept outside the tables, so that compactions don't copy them.
-const SEPARATED_BYTES_MIN: u32 = 4 << 10;
 /// A flush writes one run: tables whose names do not overlap. With this many unmerged runs, commits stall.
 pub(crate) const RUNS_MAX: usize = 26;
 /// With more unmerged runs, merges no longer rest (pause in favour of clients).
@@ -55,7 +55,7 @@ pub(super) const BLOCK_BYTES: u32 = 4 << 10;
 pub(super) struct GarbageEstimate {
     /// How many bytes each table replaces in older ones. The estimate is kept until the table itself is merged.
     pub replaced: BTreeMap<TableId, u64>,
-    /// Garbage in value files that merges have left, because it is too small a part of each file.
+    /// Garbage in blob files that merges have left, because it is too small a part of each file.
     pub values_left: u64,
 }
 
@@ -63,7 +63,7 @@ pub(super) struct GarbageEstimate {
 /// such merge would free nothing, and is skipped.
 #[derive(Clone, Copy)]
 pub(super) struct Reclaimed {
-    /// The garbage in value files. One merge finds such garbage, and only the next one removes it.
+    /// The garbage in blob files. One merge finds such garbage, and only the next one removes it.
     pub stale_blob_bytes: u64,
     /// [`Tree::move_parts`] at that time.
     pub move_parts: u64,
@@ -98,9 +98,9 @@ pub(super) struct Tree {
     must_reopen: AtomicBool,
     /// The directory may not be this tree's any more, so nothing is written there.
     pub is_frozen: AtomicBool,
-    /// The highest number of a value file that any reopening of the tree has seen.
+    /// The highest number of a blob file that any reopening of the tree has seen.
     last_blobs: AtomicU64,
-    /// Of the value files that are worth rewriting, a merge takes one in this many.
+    /// Of the blob files that are worth rewriting, a merge takes one in this many.
     pub move_parts: AtomicU64,
     /// The size of the blocks of new tables, uncompressed.
     block_bytes: AtomicU32,
@@ -110,8 +110,10 @@ pub(super) struct Tree {
     /// The tree's state when its space was last reclaimed; `None` after a flush.
     pub reclaimed: Mutex<Option<Reclaimed>>,
     pub estimate: Mutex<GarbageEstimate>,
-    /// Which value files each table points to.
+    /// Which blob files each table points to.
     pub links: Arc<BlobLinks>,
+    /// The tree of facts has no value files.
+    pub values: Option<Arc<ValueFolder>>,
     errors: Arc<ReadErrors>,
 }
 
@@ -122,6 +124,7 @@ impl Tree {
         cache: Arc<Cache>,
         open_files_max: usize,
         filter_bytes_max: u64,
+        values: Option<Arc<ValueFolder>>,
         errors: &Arc<ReadErrors>,
     ) -> io::Result<Self> {
         let manifest_number = exists(dir)?.then(|| manifest::verify_and_sync(dir)).transpose()?;
@@ -154,7 +157,7 @@ impl Tree {
                 .record(&tree.tree_config().path.join(file), Verdict::Damaged);
         }
         numbers.set(tree.get_highest_persisted_seqno().map_or(1, |highest| highest + 1));
-        let current = TreeSnapshot::new(tree, None, filter_bytes_max, errors);
+        let current = TreeSnapshot::new(tree, None, filter_bytes_max, values.as_deref(), errors);
         links.follow(&current);
         *lock(&held) = HeldFiles::of(&current);
         Ok(Self {
@@ -181,6 +184,7 @@ impl Tree {
             reclaimed: Mutex::default(),
             estimate: Mutex::default(),
             links,
+            values,
             errors: Arc::clone(errors),
         })
     }
@@ -239,6 +243,7 @@ impl Tree {
             tree,
             Some(&self.read()),
             self.filter_bytes_max.load(Relaxed),
+            self.values.as_deref(),
             &self.errors,
         );
         self.links.follow(&now);
@@ -252,6 +257,18 @@ impl Tree {
         // The last owner of the old snapshot deletes the replaced files. That may take long, so wait until it is this
         // thread and not a reader.
         drop_last(before);
+    }
+
+    /// Gives readers the value files that are in force now.
+    pub(crate) fn publish_values(&self) {
+        let _no_reopening = self.prevent_reopening();
+        let tree = self.read().tree.clone();
+        self.changed(tree);
+    }
+
+    /// False while a failed change leaves open which tables a start would find, or nothing may be written.
+    pub(crate) fn is_settled(&self) -> bool {
+        !self.must_reopen.load(Relaxed) && !self.is_frozen.load(Relaxed)
     }
 
     pub(crate) fn prevent_reopening(&self) -> RwLockReadGuard<'_, ()> {
@@ -390,14 +407,14 @@ impl Tree {
     }
 }
 
-/// Makes a tree that was just opened give its new tables and value files at least these numbers.
+/// Makes a tree that was just opened give its new tables and blob files at least these numbers.
 fn skip_numbers(tree: &AnyTree, [next_table, next_blobs]: [u64; 2]) -> io::Result<()> {
     while tree.next_table_id() < next_table {
         tree.get_next_table_id();
     }
     let known = tree.current_version().blob_files.list_ids().max().copied();
     for _ in known.map_or(0, |known| known + 1)..next_blobs {
-        // An empty flush uses up the next number for a value file, and writes nothing.
+        // An empty flush uses up the next number for a blob file, and writes nothing.
         guard(|| tree.flush_to_tables(std::iter::empty()))?;
     }
     Ok(())
@@ -410,7 +427,7 @@ fn drop_last<T>(held: Arc<T>) {
     }
 }
 
-/// When tables are dropped, the manifest keeps counting the garbage of their deleted value files. A reopened tree gives
+/// When tables are dropped, the manifest keeps counting the garbage of their deleted blob files. A reopened tree gives
 /// those numbers to new files, which would seem to be all garbage and be deleted. So the counts are removed before any
 /// file is written.
 fn forget_gone_blobs(tree: &AnyTree) -> lsm_tree::Result<()> {
@@ -431,7 +448,7 @@ pub(super) fn exists(dir: &Path) -> io::Result<bool> {
 
 fn config(dir: &Path, numbers: &SequenceNumberCounter, open_files_max: usize, parts: u64) -> Config {
     let separation = KvSeparationOptions::default()
-        .separation_threshold(SEPARATED_BYTES_MIN)
+        .separation_threshold(LONG_BYTES as u32)
         .compression(CompressionType::Lz4)
         // A file is worth rewriting once a quarter of it is garbage. The oldest ones come first.
         .age_cutoff(1.0 / parts as f32);

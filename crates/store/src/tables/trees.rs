@@ -2,28 +2,37 @@
 //! metadata). A *name* is a storage key, a *merge* is a compaction, and a *run* is the sorted tables of one flush.
 
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::{Acquire, Relaxed};
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
+use itertools::Itertools;
 use lsm_tree::{AbstractTree, Cache, Slice};
 use torc_core::model::key::RecordKey;
 use torc_core::model::storage::{Corruption, Direction, StoreError};
 
 use crate::api::error::OpenError;
 use crate::base::lock::lock;
+use crate::directory::VALUES;
 use crate::disk::page_cache::Wait;
 use crate::disk::read_errors::ReadErrors;
 use crate::metadata;
+use crate::tables::entries::{Depth, Entries, Found};
 use crate::tables::error::{guard, guarded, to_open_error, to_store_error};
+use crate::tables::held_files::spare_files;
 use crate::tables::tree::{self, BLOCK_BYTES, RUNS_MAX, Tree};
 use crate::tables::writes::{Item, flush, merge, without_needless_tombstones};
+use crate::values::folder::ValueFolder;
 
 /// The most files that a store has open: those cached for later reads, the WAL, and those in use by flushes, merges and
 /// readers.
 pub const OPEN_FILES_MAX: usize = 512;
+/// Of those, so many are value files.
+const OPEN_VALUE_FILES: usize = 64;
+/// The indexes of value files may take this part of the block cache's size, at the record cache's expense.
+const VALUE_INDEX_PART: u64 = 4;
 /// While merges fail, or wait for a damaged file to be discarded, commits continue up to this many unmerged runs.
 pub(crate) const UNMERGED_RUNS_MAX: usize = 200;
 /// Indexes may take this much memory in the smallest store before blocks grow.
@@ -32,7 +41,7 @@ const INDEX_STEP_BYTES_MIN: u64 = 2 << 20;
 const INDEX_STEPS_MAX: u64 = 3;
 
 /// A name and its value, as a scan finds them; `None` is a tombstone. An entry keeps its whole block in memory.
-pub(crate) type Entry = Result<(Slice, Option<Slice>), StoreError>;
+pub(crate) type Entry<T = Found> = Result<(Slice, Option<T>), StoreError>;
 
 /// The two trees of a store.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -56,6 +65,8 @@ impl TreeKind {
 pub(crate) struct Tables {
     pub(super) records: Tree,
     pub(super) facts: Tree,
+    /// The value files of `records`.
+    pub values: Arc<ValueFolder>,
     /// A file that merges need is damaged. Records are not merged until it is discarded.
     pub(super) is_damaged: AtomicBool,
     /// The last merge of records failed.
@@ -83,18 +94,31 @@ impl Tables {
         // A block has a little over 4 KiB, for which the allocator takes 5.
         let cache = Arc::new(Cache::with_capacity_bytes(block_cache_bytes / 5 * 4));
         let read_errors = Arc::default();
-        let open = |name, open_files_max, filter_bytes_max| {
+        let values_dir = std::path::absolute(Self::values_dir(dir)).map_err(OpenError::io(dir))?;
+        let index_bytes = block_cache_bytes / VALUE_INDEX_PART;
+        let values = ValueFolder::open(&values_dir, index_bytes, OPEN_VALUE_FILES + spare_files(), &read_errors);
+        let values = Arc::new(values.map_err(|error| to_open_error(error, &values_dir))?);
+        let open = |name, open_files_max, filter_bytes_max, values| {
             let dir = dir.join(name);
-            Tree::open(&dir, Arc::clone(&cache), open_files_max, filter_bytes_max, &read_errors)
-                .map_err(|error| to_open_error(error, &dir))
+            Tree::open(
+                &dir,
+                Arc::clone(&cache),
+                open_files_max,
+                filter_bytes_max,
+                values,
+                &read_errors,
+            )
+            .map_err(|error| to_open_error(error, &dir))
         };
         Ok(Self {
             records: open(
                 "records",
-                OPEN_FILES_MAX - 128,
+                OPEN_FILES_MAX - 128 - OPEN_VALUE_FILES + spare_files(),
                 Self::filter_bytes_max(block_cache_bytes),
+                Some(Arc::clone(&values)),
             )?,
-            facts: open("facts", 16, 0)?,
+            facts: open("facts", 16, 0, None)?,
+            values,
             is_damaged: AtomicBool::new(false),
             merges_fail: AtomicBool::new(false),
             are_facts_suspected: AtomicBool::new(false),
@@ -105,6 +129,20 @@ impl Tables {
             damaged_records: Mutex::default(),
             read_errors,
         })
+    }
+
+    /// The folder of the value files of the tables in `dir`.
+    pub(crate) fn values_dir(dir: &Path) -> PathBuf {
+        dir.join("records").join(VALUES)
+    }
+
+    /// Makes flushes write value files. The directory must have format 9.
+    pub(crate) fn use_value_files(&self) {
+        self.values.is_used.store(true, Relaxed);
+    }
+
+    pub(crate) fn uses_value_files(&self) -> bool {
+        self.values.is_used.load(Relaxed)
     }
 
     /// True if tables were made in `dir`, completely.
@@ -125,7 +163,7 @@ impl Tables {
 
     /// The memory that the tables' filters and indexes take outside the block cache.
     pub(crate) fn pinned_bytes(&self) -> u64 {
-        self.records.read().pinned_bytes + self.facts.read().pinned_bytes
+        self.records.read().pinned_bytes + self.facts.read().pinned_bytes + self.values.common.index_bytes()
     }
 
     /// The most memory for resident Bloom filters, those that always stay in memory. It comes out of the record cache's
@@ -170,22 +208,32 @@ impl Tables {
 
     /// A snapshot of the records or the facts from `from` up to `end`, tombstones included. The iterator reads lazily.
     /// It leaves out the names that `is_wanted` rejects, which is called in the order of the scan.
-    pub(crate) fn entries<F>(
+    pub(crate) fn scan<F>(
         &self,
         from: &[u8],
         end: Option<&[u8]>,
         direction: Direction,
-        is_wanted: F,
+        depth: Depth,
+        mut is_wanted: F,
     ) -> impl Iterator<Item = Entry> + use<F>
     where
         F: FnMut(&[u8]) -> bool,
     {
         let tree = self.tree_of(from);
         let scan = Arc::clone(&lock(&tree.scans));
-        guarded(tree.read().entries(from, end, direction, is_wanted)).map(move |entry| {
+        let snapshot = tree.read();
+        let wanted = (snapshot.newest(from, end, direction)).filter_ok(move |entry| is_wanted(&entry.key.user_key));
+        guarded(Entries::new(wanted, &snapshot, depth)).map(move |entry| {
             let _held = &scan;
             entry.map_err(to_store_error)
         })
+    }
+
+    /// All records or facts from `from` on, whole.
+    pub(crate) fn entries(&self, from: &[u8]) -> impl Iterator<Item = Entry<Slice>> + use<> {
+        let whole = |(Found::Whole(stored) | Found::Outlined(stored))| stored;
+        let entries = self.scan(from, None, Direction::Forwards, Depth::Whole, |_name| true);
+        entries.map_ok(move |(name, found)| (name, found.map(whole)))
     }
 
     /// Writes sorted, distinct names with their new values; `None` removes a name. They must be all records or all

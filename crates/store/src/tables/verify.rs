@@ -101,7 +101,7 @@ impl FileVerifier {
 }
 
 /// Examines a file that has failed its verification, and returns the key ranges of its damaged blocks, for the node.
-/// There are none for a value file, or for a table whose entries are all intact: the store rewrites those by itself.
+/// There are none for a blob file, or for a table whose entries are all intact: the store rewrites those by itself.
 pub(crate) fn corrupt(tables: &Tables, number: u64, file: &TableFile, error: impl Display) -> Vec<Corruption> {
     if tables.await_saving() {
         tables.read_errors.bad_files.record(&file.path, Verdict::Suspected);

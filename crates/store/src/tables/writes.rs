@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use lsm_tree::compaction::CompactionStrategy;
-use lsm_tree::{AbstractTree, AnyTree, InternalValue, ValueType};
+use lsm_tree::{AbstractTree, AnyTree, BlobFile, InternalValue, Table, ValueType};
 
 use crate::base::lock::lock;
 use crate::disk::page_cache::Wait;
@@ -14,6 +14,7 @@ use crate::tables::error::{guard, unusable};
 use crate::tables::held_files::Job;
 use crate::tables::incremental_sync::with_incremental_sync;
 use crate::tables::lookup::NEWEST;
+use crate::tables::separation::Separation;
 use crate::tables::tree::Tree;
 
 /// A manifest counts the runs of a level in one byte.
@@ -76,30 +77,57 @@ pub(super) fn flush(tree: &Tree, items: impl Iterator<Item = Item>) -> io::Resul
         return Err(unusable("too many of them wait for a merge"));
     }
     let number = tree.numbers.next();
-    let values = items.map(|item| {
-        let (name, stored) = item?;
-        Ok(match stored {
-            Some(stored) => InternalValue::from_components(&name[..], &stored[..], number, ValueType::Value),
-            None => InternalValue::new_tombstone(&name[..], number),
-        })
+    let mut separation = Separation::begin(tree);
+    let flushed = tree.write(|engine| {
+        let values = items.map(|item| {
+            let (name, mut stored) = item?;
+            if let Some(separation) = &mut separation {
+                stored = separation.take(&name, stored)?;
+            }
+            Ok(match stored {
+                Some(stored) => InternalValue::from_components(&name[..], &stored[..], number, ValueType::Value),
+                None => InternalValue::new_tombstone(&name[..], number),
+            })
+        });
+        let run = write_run(tree, engine, values)?;
+        if let Some(separation) = &mut separation {
+            separation.make_durable(tree)?;
+        }
+        run.map_or(Ok(()), |run| run.register(tree, engine))
     });
-    let flushed = tree.write(|engine| write_run(tree, engine, values));
     lock(&tree.held).release(Job::Flush);
-    flushed
+    flushed?;
+    separation.into_iter().for_each(Separation::end);
+    Ok(())
 }
 
-/// Writes the files of a flush, and the manifest that names them.
+/// The files of a flush, which no manifest names yet.
+pub(super) struct WrittenRun {
+    tables: Vec<Table>,
+    blobs: Option<Vec<BlobFile>>,
+}
+
+/// Writes the files of a flush; `None` if it has no entries.
 pub(super) fn write_run(
     tree: &Tree,
     engine: &AnyTree,
     values: impl Iterator<Item = lsm_tree::Result<InternalValue>>,
-) -> lsm_tree::Result<()> {
+) -> lsm_tree::Result<Option<WrittenRun>> {
     let Some((tables, blobs)) = with_incremental_sync(&tree.dir, || engine.flush_to_tables(values))? else {
-        return Ok(());
+        return Ok(None);
     };
     let table_paths = tables.iter().map(|table| table.path.to_path_buf());
     let blob_paths = blobs.iter().flatten().map(|file| file.path().to_path_buf());
     lock(&tree.held).hold_flushed(table_paths.chain(blob_paths))?;
     sync_blobs(&tree.dir)?;
-    engine.register_tables(&tables, blobs.as_deref(), None, &[], NEWEST)
+    Ok(Some(WrittenRun { tables, blobs }))
+}
+
+impl WrittenRun {
+    /// Writes the manifest that names the files.
+    pub(super) fn register(self, tree: &Tree, engine: &AnyTree) -> lsm_tree::Result<()> {
+        let bytes = self.tables.iter().map(|table| table.metadata.file_size).sum();
+        tree.table_sizes.on_flushed(bytes);
+        engine.register_tables(&self.tables, self.blobs.as_deref(), None, &[], NEWEST)
+    }
 }

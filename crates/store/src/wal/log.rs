@@ -1,5 +1,5 @@
 //! The sequence of files (*segments*) that makes up the write-ahead log: beginning the next one, and *releasing* old
-//! ones, which deletes them or keeps one for reuse.
+//! ones, which deletes them or keeps them for reuse.
 
 use std::collections::VecDeque;
 use std::fs::File;
@@ -15,6 +15,9 @@ use crate::disk::replace::{move_aside, unshare};
 use crate::wal::format::{Position, Salt, WalBatch};
 use crate::wal::segment::Segment;
 
+/// As many segments as may wait for their flush. With fewer spares, each late flush costs a new file.
+const SPARES_MAX: usize = 3;
+
 /// The files of the log.
 #[derive(Debug)]
 pub(crate) struct Log {
@@ -24,9 +27,9 @@ pub(crate) struct Log {
     pub(super) directory: Mutex<Arc<File>>,
     /// The oldest first.
     pub(super) segments: Mutex<VecDeque<Arc<Segment>>>,
-    /// A file kept for the next segment. Overwriting a file is cheaper than creating one: a sync need not wait for
+    /// Files kept for the next segments. Overwriting a file is cheaper than creating one: a sync need not wait for
     /// block allocation.
-    pub(super) spare: Mutex<Option<PathBuf>>,
+    pub(super) spares: Mutex<Vec<PathBuf>>,
     /// Held while segments are released.
     pub(super) releasing: Mutex<()>,
 }
@@ -37,7 +40,7 @@ impl Log {
         let number = end_before.segment() + 1;
         let path = Segment::path(&self.dir, number);
         if !path.try_exists()?
-            && let Some(spare) = lock(&self.spare).take()
+            && let Some(spare) = lock(&self.spares).pop()
             && (is_shared(&spare) || std::fs::rename(&spare, &path).is_err())
         {
             // A new file will do instead. Delete the spare, since nothing else would.
@@ -131,7 +134,7 @@ impl Log {
         Ok(deleted)
     }
 
-    /// Deletes a segment's file, or keeps it as the spare and returns true. May be called again if it fails.
+    /// Deletes a segment's file, or keeps it as a spare and returns true. May be called again if it fails.
     fn retire(&self, number: u32) -> io::Result<bool> {
         let segment = self.segment(number).expect("it is listed until it is retired");
         let next = self.segment(number + 1).expect("the newest segment is never flushed");
@@ -141,7 +144,7 @@ impl Log {
         let path = Segment::path(&self.dir, number);
         let spare = self.dir.join(format!("{number:08x}.spare"));
         let is_damaged = segment.is_damaged();
-        let is_kept = lock(&self.spare).is_none() && !is_damaged;
+        let is_kept = lock(&self.spares).len() < SPARES_MAX && !is_damaged;
         let gone = if segment.is_displaced(&path) {
             move_aside(&path)
         } else if is_kept {
@@ -151,16 +154,18 @@ impl Log {
         };
         gone.or_else(|error| if path.try_exists()? { Err(error) } else { Ok(()) })?;
         self.directory().sync_all()?;
-        if !is_damaged {
-            lock(&self.spare).get_or_insert(spare);
+        if is_kept {
+            lock(&self.spares).push(spare);
         }
         Ok(is_kept)
     }
 
-    /// Deletes the spare file to free its space. If that fails, the next start deletes it.
-    pub(crate) fn remove_spare(&self) {
-        let spare = lock(&self.spare).take();
-        let _ = spare.map(std::fs::remove_file);
+    /// Deletes the spare files to free their space. If that fails, the next start deletes them.
+    pub(crate) fn remove_spares(&self) {
+        let spares = std::mem::take(&mut *lock(&self.spares));
+        for spare in spares {
+            let _ = std::fs::remove_file(spare);
+        }
     }
 
     /// The total length of the files of the segments that `counts` selects.
@@ -172,9 +177,10 @@ impl Log {
             .sum()
     }
 
-    /// The bytes that the log's files take on disk, including the spare.
+    /// The bytes that the log's files take on disk, including the spares.
     pub(crate) fn disk_bytes(&self) -> u64 {
-        let spare = lock(&self.spare).as_ref().and_then(|spare| spare.metadata().ok());
-        self.bytes_of(|_| true) + spare.map_or(0, |spare| spare.len())
+        let spares = lock(&self.spares).clone();
+        let spares = spares.iter().filter_map(|spare| Some(spare.metadata().ok()?.len()));
+        self.bytes_of(|_| true) + spares.sum::<u64>()
     }
 }

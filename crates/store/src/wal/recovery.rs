@@ -110,7 +110,7 @@ pub(crate) fn recover(dir: &Path, salt: Salt) -> Result<Recovered, OpenError> {
         salt,
         directory: Mutex::new(Arc::new(directory)),
         segments: Mutex::new(segments.iter().map(|indexed| Arc::clone(&indexed.segment)).collect()),
-        spare: Mutex::new(spare),
+        spares: Mutex::new(Vec::from_iter(spare)),
         releasing: Mutex::default(),
     };
     Ok(Recovered {

@@ -40,7 +40,7 @@ fn log_of(dir: &Path, count: u32) -> Recovered {
     for _ in 0..count {
         let found = recover(dir, SALT).expect("sound");
         // Somebody has removed the spare. That does no harm.
-        *lock(&found.log.spare) = Some(dir.join("00000000.spare"));
+        lock(&found.log.spares).push(dir.join("00000000.spare"));
         found.log.begin(found.end).expect("writable");
     }
     recover(dir, SALT).expect("sound")
@@ -197,8 +197,9 @@ fn segments_are_given_up_in_order_and_only_when_nobody_reads_them() {
     found.log.release().expect_err("still");
     assert_eq!(left(), [1, 2, 3, 4], "a newer one went before an older one");
     std::fs::remove_dir(&spare).expect("writable");
+    lock(&found.log.spares).extend(["a", "b"].map(|name| dir.path().join(name)));
     let deleted = found.log.release().expect("writable");
-    assert_eq!(deleted.len(), 1, "of two, one is kept as the spare");
+    assert_eq!(deleted.len(), 1, "of two, one is kept as the third spare");
     assert_eq!(left(), [3, 4], "somebody reads the third");
     segments.clear();
     found.log.release().expect("writable");

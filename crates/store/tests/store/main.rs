@@ -7,6 +7,7 @@ mod groups;
 mod harness;
 mod loads;
 mod log;
+mod long_values;
 mod missing_files;
 mod model;
 mod opening;

@@ -23,6 +23,8 @@ enum Step {
     Restart {
         is_clean: bool,
     },
+    /// Long values go into value files from now on, and the earlier ones are converted.
+    Upgrade,
 }
 
 fn step() -> impl Strategy<Value = Step> {
@@ -40,6 +42,7 @@ fn step() -> impl Strategy<Value = Step> {
         8 => key().prop_map(Step::Get),
         2 => scan.prop_map(|(records, bytes, bounds)| Step::Scan(records, bytes, bounds)),
         2 => any::<bool>().prop_map(|is_clean| Step::Restart { is_clean }),
+        1 => Just(Step::Upgrade),
     ]
 }
 
@@ -114,6 +117,7 @@ proptest! {
                         }
                     }
                 }
+                Step::Upgrade => tested.store.allow_newest_format(),
                 Step::Restart { is_clean } => {
                     tested = if is_clean { tested.stop() } else { tested.end() }.open();
                     model.retain(|key, _| key.bucket() != IN_MEMORY);

@@ -10,6 +10,7 @@ use crate::model::answers::CallId;
 use crate::model::context::{JobContext, Release};
 use crate::model::error::Error;
 use crate::model::job::Job;
+use crate::model::limits::FRONT_BYTES;
 use crate::model::names::Name;
 use crate::model::page::{Page, Range};
 use crate::model::step::{Done, Ending, Given, Step};
@@ -48,7 +49,7 @@ impl Memory {
             value_bytes_max: 1 << 20,
             ..JobContext::default()
         };
-        context.set_release(Release::V0_4);
+        context.set_release(Release::V0_5);
         Self {
             records: BTreeMap::new(),
             context,
@@ -130,7 +131,13 @@ impl Memory {
                     Given::Nothing
                 }
                 Step::Get(name) => Given::Record(self.records.get(&name).cloned()),
-                Step::Scan(range) => Given::Page(self.page(&range)),
+                Step::Scan(range) => {
+                    let mut page = self.page(&range);
+                    if self.database.needs_only_fronts() {
+                        (page.records.iter_mut()).for_each(|(_, record)| record.truncate(FRONT_BYTES));
+                    }
+                    Given::Page(page)
+                }
                 Step::Pause => Given::Nothing,
                 Step::Done(done) => break done,
             };

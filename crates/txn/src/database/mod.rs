@@ -103,6 +103,12 @@ impl Database {
         self
     }
 
+    /// True if the driver may answer the [`Step::Scan`] that it has just got with records that are cut to
+    /// [`FRONT_BYTES`](crate::limits::FRONT_BYTES).
+    pub fn needs_only_fronts(&self) -> bool {
+        self.tx.needs_only_fronts.get()
+    }
+
     /// The table that [`Self::with_table`] was given.
     #[inline]
     pub fn table(&self) -> RefMut<'_, Table> {

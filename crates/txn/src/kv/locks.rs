@@ -15,7 +15,7 @@ pub async fn lock(tx: &Tx, name: &[u8], owner: &Bytes, ttl_ms: u64) -> Result<Op
     let old = tx.head_of(name, Kind::String).await?;
     let expiry = tx.expiry_in(ttl_ms);
     match &old {
-        Some(old) if old.body != owner => return Ok(None),
+        Some(old) if old.body != owner || old.is_chunked() => return Ok(None),
         Some(old) if active(Mutant::SameTokenAgain) => {
             tx.renew(name, old, expiry);
             return Ok(Some(old.revision));
@@ -46,5 +46,7 @@ pub async fn unlock(tx: &Tx, name: &[u8], token: u64) -> Result<bool> {
 
 async fn held(tx: &Tx, name: &[u8], token: u64) -> Result<Option<Head>> {
     let head = tx.head_of(name, Kind::String).await?;
+    // No owner is so long that it lies in chunks.
+    let head = head.filter(|head| !head.is_chunked());
     Ok(head.filter(|head| head.revision == token || (active(Mutant::OldTokenUnlocks) && token != 0)))
 }

@@ -92,7 +92,11 @@ impl Revisions<'_> {
 
 /// The string at a key.
 pub async fn get(tx: &Tx, key: &[u8]) -> Result<Option<Found>> {
-    Ok(tx.head_of(key, Kind::String).await?.map(|head| Found {
+    let Some(head) = tx.head_of(key, Kind::String).await? else {
+        return Ok(None);
+    };
+    let head = tx.joined(head).await?;
+    Ok(Some(Found {
         revision: head.revision,
         expires_ms: head.expiry.map(|expiry| expiry.wall_ms),
         content_type: head.content_type,
@@ -116,11 +120,12 @@ pub async fn list(tx: &Tx, count: u32, from: Option<&[u8]>) -> Result<Listing<By
     if from.is_none() && !tx.is_passing() {
         tx.align_revisions()?;
     }
-    let mut heads = Heads::new(tx, count, from)?;
+    let mut heads = Heads::new(tx, count, from)?.of_fronts();
     let mut items = Vec::new();
     while let Some((key, record)) = heads.next(tx).await? {
         heads.bytes += key.len();
-        items.extend(tx.meet(&key, &record)?.filter(|head| !tx.hides(head)).map(|_| key));
+        let head = tx.meet_front(&key, &record).await?;
+        items.extend(head.filter(|head| !tx.hides(head)).map(|_| key));
     }
     let next = heads.rest;
     Ok(Listing { items, next })

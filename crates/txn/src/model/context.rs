@@ -44,6 +44,8 @@ pub struct JobContext {
     pub has_split_recovery: bool,
     /// Every member reads the nodes of collections in their row form. Otherwise they are written in the form of 0.3.0.
     pub has_row_nodes: bool,
+    /// Every member reads strings that lie in chunks.
+    pub has_chunks: bool,
     /// The job may wait for an element or a lock. False once its time to wait is over.
     pub may_wait: bool,
     /// Expired keys are not deleted. This is set for stale reads, which can't log a deletion.
@@ -65,8 +67,9 @@ pub struct JobContext {
 pub enum Release {
     V0_2,
     V0_3,
-    /// Release 0.4.0, and the later ones that add nothing to jobs.
     V0_4,
+    /// Release 0.5.0, and the later ones that add nothing to jobs.
+    V0_5,
 }
 
 /// Who has sent a job to its group's leader.
@@ -92,13 +95,14 @@ pub enum Blocking {
 }
 
 impl JobContext {
-    /// Sets the four flags that say what all members can read.
+    /// Sets the flags that say what all members can read.
     #[inline]
     pub fn set_release(&mut self, oldest: Release) {
         self.has_old_members = oldest < Release::V0_3;
         self.lacks_feed = oldest < Release::V0_3;
         self.has_split_recovery = oldest >= Release::V0_4;
         self.has_row_nodes = oldest >= Release::V0_4;
+        self.has_chunks = oldest >= Release::V0_5;
     }
 
     /// True if the group can take no writes until it frees space, so that history has to go early.

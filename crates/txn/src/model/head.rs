@@ -30,7 +30,7 @@ pub struct Head {
     pub content_type: Bytes,
     /// The key's further records, such as a collection's elements, are stored under this id.
     pub id: Option<u64>,
-    /// The string, or what a collection keeps in its head.
+    /// The string, its length if it [lies in chunks](Self::is_chunked), or what a collection keeps in its head.
     pub body: Bytes,
 }
 
@@ -57,6 +57,20 @@ impl Head {
     /// The ttl began somewhere within a millisecond, so all of the last one must pass.
     pub fn is_expired(&self, time_ms: u64) -> bool {
         self.expiry.is_some_and(|expiry| expiry.at_ms < time_ms)
+    }
+
+    /// True for a string that lies under the id, and not in the body. [`Tx::string`](crate::Tx::string) reads either.
+    #[inline]
+    pub fn is_chunked(&self) -> bool {
+        self.id.is_some() && self.kind == Kind::String
+    }
+
+    /// The length of the string, or else of the body.
+    pub fn value_bytes(&self) -> usize {
+        match self.is_chunked() {
+            true => Reader::new(&self.body).number().unwrap_or(0) as usize,
+            false => self.body.len(),
+        }
     }
 
     /// Checks a stored head without decoding it.

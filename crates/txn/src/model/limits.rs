@@ -20,6 +20,8 @@ pub const PAUSE_WORK: usize = 1_000;
 pub const SAMPLED_JOBS: u64 = 16;
 /// The most records that one scan asks for, and that one step of the expiry sweep deletes.
 pub const PAGE_RECORDS_MAX: u32 = 1_000;
+/// The *front* of a record: enough of a key's head for its kind and expiry, unless it has a long content type.
+pub const FRONT_BYTES: usize = 64;
 /// An answer is kept far longer than any node repeats a call.
 pub const ANSWER_KEPT_MS: u64 = 3_600_000;
 /// The longest content type and request id.

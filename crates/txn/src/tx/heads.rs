@@ -37,6 +37,13 @@ impl Heads {
         Ok((Self::between(start, end, count), end_slot))
     }
 
+    /// Makes the records fit only for [`Tx::meet_front`], so that long strings are not read.
+    #[must_use]
+    pub fn of_fronts(mut self) -> Self {
+        self.walk.needs_only_fronts = true;
+        self
+    }
+
     fn between(start: Name, end: Name, count: u32) -> Self {
         let left = count.clamp(1, PAGE_RECORDS_MAX);
         Self {

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use crate::model::error::{Error, Result};
 use crate::model::events::KeyChange;
 use crate::model::head::{Expiry, Head, Kind};
-use crate::model::limits::KEY_BYTES_MAX;
+use crate::model::limits::{FRONT_BYTES, KEY_BYTES_MAX};
 use crate::model::names::{self, ELEMENT_PREFIX_BYTES, Name};
 use crate::model::root::GENERATIONS;
 use crate::model::slots::slot_of;
@@ -46,6 +46,17 @@ impl Tx {
         Ok(Some(head))
     }
 
+    /// Like [`Self::meet`], for a record of [`Self::scan_fronts`]. The head's body may be cut.
+    pub async fn meet_front(&self, key: &[u8], front: &Bytes) -> Result<Option<Head>> {
+        let time_ms = self.state().context.time_ms;
+        match Head::decode(front) {
+            Some(head) if !head.is_expired(time_ms) => Ok(Some(head)),
+            // The deletion of an expired key needs the length of its record.
+            _ if front.len() == FRONT_BYTES && !self.is_coordinated() => Box::pin(self.head(key)).await,
+            _ => self.meet(key, front),
+        }
+    }
+
     /// True if expired keys must not be deleted now.
     pub fn keeps_expired(&self) -> bool {
         let state = self.state();
@@ -79,6 +90,9 @@ impl Tx {
     /// id, its records are discarded.
     pub async fn put_head(&self, key: &[u8], head: &Head) -> Result<()> {
         let old = self.head(key).await?;
+        if head.is_chunked() && !self.may_chunk() {
+            return Box::pin(self.put_joined(key, old.as_ref(), head)).await;
+        }
         self.replace_head(key, old.as_ref(), head)
     }
 

@@ -14,6 +14,7 @@ pub(crate) mod scope;
 pub(crate) mod size;
 pub(crate) mod statistics;
 pub(crate) mod steady_calendar;
+pub(crate) mod strings;
 pub(crate) mod sweep_tasks;
 pub(crate) mod walk;
 pub(crate) mod watch;
@@ -29,7 +30,7 @@ use bytes::Bytes;
 use crate::model::cleanups::Trim;
 use crate::model::context::JobContext;
 use crate::model::error::{Error, Result};
-use crate::model::limits::{HELD_BYTES_MAX, ITEM_BYTES};
+use crate::model::limits::{FRONT_BYTES, HELD_BYTES_MAX, ITEM_BYTES};
 use crate::model::names::{Name, mixed};
 use crate::model::page::{Direction, Page, Range};
 use crate::model::step::{Given, Step};
@@ -43,6 +44,8 @@ pub struct Tx {
     /// Why the coroutine has stopped: it needs a step, or asks to be aborted.
     pub(crate) wanted: Cell<Option<Result<Step>>>,
     pub(crate) given: Cell<Given>,
+    /// The last scan that was asked for needs only the fronts of its records.
+    pub(crate) needs_only_fronts: Cell<bool>,
     /// The bucket's languages. Any job that makes room may have to delete the elements that they have trimmed.
     pub(crate) trim_sweepers: Vec<Rc<dyn TrimSweeper>>,
     own: Weak<Self>,
@@ -59,6 +62,7 @@ impl Tx {
             state: RefCell::default(),
             wanted: Cell::default(),
             given: Cell::default(),
+            needs_only_fronts: Cell::default(),
             trim_sweepers,
             own: own.clone(),
         })
@@ -133,7 +137,8 @@ impl Tx {
     }
 
     /// A page as it was before the job.
-    async fn load_page(&self, mut range: Range) -> Page {
+    async fn load_page(&self, mut range: Range, needs_only_fronts: bool) -> Page {
+        self.needs_only_fronts.set(needs_only_fronts);
         let cut_at = self.state().cut_to_reach(&mut range);
         let wanted = if self.state().write_set.access.obstacle.is_some() {
             Err(Error::OutOfReach)
@@ -144,9 +149,10 @@ impl Tx {
             Given::Page(mut page) => {
                 page.next = page.next.or(cut_at);
                 let mut state = self.state();
-                page.records
-                    .iter()
-                    .for_each(|(name, record)| state.remember_length(name, record.len()));
+                let is_whole = |record: &Bytes| !needs_only_fronts || record.len() != FRONT_BYTES;
+                for (name, record) in page.records.iter().filter(|(_, record)| is_whole(record)) {
+                    state.remember_length(name, record.len());
+                }
                 page
             }
             Given::Nothing | Given::Record(_) => panic!("the driver answers a scan with a page"),
@@ -156,7 +162,7 @@ impl Tx {
     async fn load_page_ahead(&self, range: &Range) -> Page {
         let wanted = self.state().write_set.last_page.to_read(range);
         if let Some(wanted) = wanted {
-            let page = self.load_page(wanted.clone()).await;
+            let page = self.load_page(wanted.clone(), false).await;
             self.state().write_set.last_page = LastPage::new(&wanted, page);
         }
         self.state().write_set.last_page.page(range)
@@ -164,13 +170,24 @@ impl Tx {
 
     /// The first records of a range.
     pub async fn scan(&self, range: Range) -> Page {
+        self.scan_to(range, false).await
+    }
+
+    /// Like [`Self::scan`] of heads, but the store need not read long strings. Only [`Self::meet_front`] can read the
+    /// records.
+    pub async fn scan_fronts(&self, range: Range) -> Page {
+        self.scan_to(range, true).await
+    }
+
+    async fn scan_to(&self, range: Range, needs_only_fronts: bool) -> Page {
+        let needs_only_fronts = needs_only_fronts && range.direction == Direction::Forwards && !self.is_coordinated();
         if range.start >= range.end {
             return Page::default();
         }
         let page = if range.direction == Direction::Forwards && self.is_nested() {
             self.load_page_ahead(&range).await
         } else {
-            self.load_page(range.clone()).await
+            self.load_page(range.clone(), needs_only_fronts).await
         };
         let mut work = 1 + page.records.len();
         let page = {

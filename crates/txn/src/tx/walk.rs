@@ -11,6 +11,8 @@ use crate::tx::Tx;
 pub struct Walk {
     rest: Range,
     page: std::vec::IntoIter<(Name, Bytes)>,
+    /// It reads by [`Tx::scan_fronts`].
+    pub(crate) needs_only_fronts: bool,
 }
 
 impl Walk {
@@ -27,7 +29,11 @@ impl Walk {
     fn over(mut rest: Range) -> Self {
         rest.records_max = rest.records_max.clamp(1, PAGE_RECORDS_MAX);
         let page = Vec::new().into_iter();
-        Self { rest, page }
+        Self {
+            rest,
+            page,
+            needs_only_fronts: false,
+        }
     }
 
     /// The records whose names begin with `prefix`.
@@ -41,7 +47,7 @@ impl Walk {
 
     pub async fn next(&mut self, tx: &Tx) -> Option<(Name, Bytes)> {
         while self.page.len() == 0 && self.rest.start < self.rest.end {
-            let page = tx.scan(self.rest.clone()).await;
+            let page = tx.scan_to(self.rest.clone(), self.needs_only_fronts).await;
             self.rest.advance(page.next);
             self.rest.records_max = (self.rest.records_max * 2).min(PAGE_RECORDS_MAX);
             self.page = page.records.into_iter();

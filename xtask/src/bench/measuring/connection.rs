@@ -42,6 +42,19 @@ impl Connection {
         Ok(failed)
     }
 
+    /// Reads strings in one pipeline. Each has to exist.
+    pub fn get_all(&mut self, keys: &[String]) -> anyhow::Result<Vec<Vec<u8>>> {
+        self.0
+            .send_all(&Vec::from_iter(keys.iter().map(|key| vec!["GET", key])))?;
+        let replies = keys.iter().map(|_| self.0.reply().context(NO_ANSWER));
+        let replies = replies.collect::<anyhow::Result<Vec<_>>>()?;
+        let value = |reply| match reply {
+            Reply::Bulk(value) => Ok(value),
+            reply => bail!("GET was answered with `{}`", reply.text()),
+        };
+        replies.into_iter().map(value).collect()
+    }
+
     /// Sends a command whose reply has to be an array of numbers.
     pub fn ask_numbers(&mut self, words: &[&str]) -> anyhow::Result<Vec<u64>> {
         match self.0.ask(words).context(NO_ANSWER)? {

@@ -4,6 +4,7 @@ pub mod counts;
 pub mod etcd;
 pub mod level;
 pub mod merging;
+pub mod overwrites;
 pub mod security;
 pub mod single;
 pub mod size;

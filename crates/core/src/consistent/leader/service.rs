@@ -409,7 +409,7 @@ impl Service {
 
     fn scan(&mut self, range: Range, site: &mut Site) -> State {
         self.steps_left = self.steps_left.saturating_sub(range.records_max as usize);
-        State::Scanning(records::scan_names(self.bucket, &range, site), range)
+        State::Scanning(records::scan_names(self.bucket, &range, &self.database, site), range)
     }
 
     /// True if the job that runs waits for this answer of the store.

@@ -161,7 +161,7 @@ impl StaleReader {
                 }
                 Step::Scan(range) => {
                     self.steps_left = self.steps_left.saturating_sub(range.records_max as usize);
-                    let token = records::scan_names(raft_log.bucket(), &range, site);
+                    let token = records::scan_names(raft_log.bucket(), &range, database, site);
                     running.state = State::Scanning(token, range.direction);
                 }
                 Step::Pause => self.steps_left = 0,

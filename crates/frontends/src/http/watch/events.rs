@@ -73,7 +73,8 @@ fn push_change(Change { key, head }: &Change, out: &mut String) {
         out.extend([r#","type":""#, torc_redis::type_name(head.kind), r#"","revision":""#]);
         json::push_number(head.revision, out);
         out.push('"');
-        if head.kind == Kind::String {
+        // Only a restore writes chunks while the feed is on.
+        if head.kind == Kind::String && !head.is_chunked() {
             out.push_str(r#","value":""#);
             STANDARD.encode_string(&head.body, out);
             out.push_str(r#"","content_type":"#);

@@ -150,7 +150,7 @@ async fn look_up(tx: &Tx, pattern: &[u8], element: &Bytes) -> Result<Option<Byte
     let arrow = rest.windows(3).position(|bytes| bytes.starts_with(b"->"));
     let key = Bytes::from([&pattern[..star], element, &rest[..arrow.unwrap_or(rest.len())]].concat());
     match (tx.head(&key).await?, arrow) {
-        (Some(head), None) if head.kind == Kind::String => held(Some(head.body)),
+        (Some(head), None) if head.kind == Kind::String => held(Some(tx.string(head).await?)),
         (Some(head), Some(arrow)) if head.kind == Kind::Hash => {
             Collection::open(tx, &key, Kind::Hash)
                 .await?

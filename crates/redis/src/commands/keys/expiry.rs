@@ -65,7 +65,7 @@ impl Deadline {
             return Ok(tx.remove(key).await.map(drop)?);
         };
         head.expiry = Some(expiry);
-        Ok(tx.put_head(key, &head).await?)
+        Ok(tx.put_retimed(key, head).await?)
     }
 }
 
@@ -113,6 +113,6 @@ async fn persist(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let Some(head) = tx.head(&words[1]).await?.filter(|head| head.expiry.is_some()) else {
         return Ok(Reply::flag(false));
     };
-    tx.put_head(&words[1], &Head { expiry: None, ..head }).await?;
+    tx.put_retimed(&words[1], Head { expiry: None, ..head }).await?;
     Ok(Reply::flag(true))
 }

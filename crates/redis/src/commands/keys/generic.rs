@@ -182,6 +182,7 @@ async fn object(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
 /// The answer of OBJECT ENCODING. `listpack` means that the whole collection lies in its head.
 fn encoding(head: &Head) -> &'static str {
     match (head.kind, head.id) {
+        (Kind::String, Some(_)) => "raw",
         (Kind::String, _) if head.body.integer().is_ok() => "int",
         (Kind::String, _) if head.body.len() <= 44 => "embstr",
         (Kind::String, _) => "raw",

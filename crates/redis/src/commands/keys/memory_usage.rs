@@ -36,7 +36,7 @@ async fn memory(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     };
     let mut bytes = HEAD_BYTES + key.len() as u64;
     if head.kind == Kind::String || head.id.is_none() {
-        return Ok(Reply::unsigned(bytes + head.body.len() as u64));
+        return Ok(Reply::unsigned(bytes + head.value_bytes() as u64));
     }
     let mut collection = Collection::open(tx, key, head.kind).await?;
     // A sorted set's tree of members may still have members that were removed with a range and await deletion. They are

@@ -83,7 +83,7 @@ impl Listing<'_> {
         let (mut start, end) = tx.heads_from(cursor);
         let records_max = count - seen + 1;
         loop {
-            let page = tx.scan(Range::forwards(start, end.clone(), records_max)).await;
+            let page = tx.scan_fronts(Range::forwards(start, end.clone(), records_max)).await;
             start = page.next.unwrap_or_else(|| end.clone());
             let mut next = if start < end {
                 names::split_head(&start).ok_or(Error::DAMAGED)?.0
@@ -125,7 +125,7 @@ impl Listing<'_> {
         {
             return Ok(());
         }
-        let head = tx.meet(key, record)?;
+        let head = tx.meet_front(key, record).await?;
         self.has_met_expired |= head.is_none() && !tx.is_coordinated();
         let head = head.filter(|head| !tx.hides(head));
         if head.is_some_and(|head| self.kind.is_none_or(|kind| kind.is(type_name(head.kind)))) {

@@ -3,9 +3,9 @@
 use std::ops::Range;
 
 use bytes::Bytes;
+use torc_txn::StringEditor;
 
 use crate::commands::strings::bits::{bit, offset, set_bit};
-use crate::commands::strings::values::{padded, read, update};
 use crate::execution::flags::{FAST, GROWS, READ, WRITE};
 use crate::execution::spec::{ONE, Spec, spec};
 use crate::execution::tx::Tx;
@@ -27,6 +27,9 @@ struct FieldOperation {
 }
 
 struct Field {
+    /// The offset of its first byte in the string.
+    at: usize,
+    /// Counted from that byte.
     bits: Range<usize>,
     is_signed: bool,
 }
@@ -60,7 +63,8 @@ impl Field {
             _ => offset(position, 1)?,
         };
         Ok(Self {
-            bits: start..start + width as usize,
+            at: start / 8,
+            bits: start % 8..start % 8 + width as usize,
             is_signed: form[0] == b'i',
         })
     }
@@ -146,23 +150,35 @@ async fn operations(tx: &Tx, mut words: &[Bytes]) -> Result<Vec<FieldOperation>>
 async fn bitfield(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let operations = operations(tx, &words[2..]).await?;
     let changed = operations.iter().filter(|operation| operation.change.is_some());
-    let length = changed.map(|operation| operation.field.bits.end.div_ceil(8)).max();
+    let length = changed
+        .map(|operation| operation.field.at + operation.field.bits.end.div_ceil(8))
+        .max();
     if length.is_some() && words[0].is("bitfield_ro") {
         return Err(Error::fixed("ERR BITFIELD_RO only supports the GET subcommand"));
     }
-    let old = read(tx, &words[1]).await?.unwrap_or_default();
-    tx.work(old.len() / 4096).await;
-    let mut value = padded(tx, &old, length.unwrap_or(0))?;
+    let mut string = StringEditor::open(tx, &words[1]).await?;
+    let mut is_changed = length.is_some_and(|length| length > string.length());
+    if let Some(length) = length.filter(|length| *length > string.length()) {
+        string.write(length, &[]).await?;
+    }
     let mut replies = Vec::new();
     for FieldOperation { field, change } in &operations {
         tx.work(1).await;
+        let mut old = [0; 9];
+        let count = field.bits.end.div_ceil(8);
+        string.read(field.at, &mut old[..count]).await?;
+        let mut bytes = old;
         replies.push(match change {
-            Some(change) => field.change(&mut value, change),
-            None => Reply::Integer(field.read(&value)),
+            Some(change) => field.change(&mut bytes, change),
+            None => Reply::Integer(field.read(&bytes)),
         });
+        if bytes != old {
+            string.write(field.at, &bytes[..count]).await?;
+            is_changed = true;
+        }
     }
-    if value != old {
-        update(tx, &words[1], value.into()).await?;
+    if is_changed {
+        string.save()?;
     }
     Ok(Reply::Array(replies))
 }

@@ -3,8 +3,9 @@
 use std::ops::Range;
 
 use bytes::Bytes;
+use torc_txn::{Head, Kind, StringEditor};
 
-use crate::commands::strings::values::{padded, read, span, update};
+use crate::commands::strings::values::{read, span};
 use crate::execution::flags::{FAST, GROWS, READ, WRITE};
 use crate::execution::spec::{ONE, Spec, spec};
 use crate::execution::tx::Tx;
@@ -46,10 +47,12 @@ pub(crate) fn set_bit(value: &mut [u8], offset: usize, is_set: bool) {
 
 async fn getbit(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let offset = offset(&words[2], 1)?;
-    Ok(Reply::flag(bit(
-        &read(tx, &words[1]).await?.unwrap_or_default(),
-        offset,
-    )))
+    let mut byte = [0];
+    StringEditor::open(tx, &words[1])
+        .await?
+        .read(offset / 8, &mut byte)
+        .await?;
+    Ok(Reply::flag(bit(&byte, offset % 8)))
 }
 
 async fn setbit(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
@@ -57,17 +60,26 @@ async fn setbit(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     if !words[3].is("0") && !words[3].is("1") {
         return Err(Error::fixed("ERR bit is not an integer or out of range"));
     }
-    let old = read(tx, &words[1]).await?.unwrap_or_default();
-    if offset / 8 >= old.len() || bit(&old, offset) != words[3].is("1") {
-        let mut value = padded(tx, &old, offset / 8 + 1)?;
-        set_bit(&mut value, offset, words[3].is("1"));
-        update(tx, &words[1], value.into()).await?;
+    let mut string = StringEditor::open(tx, &words[1]).await?;
+    let mut byte = [0];
+    string.read(offset / 8, &mut byte).await?;
+    let was_set = bit(&byte, offset % 8);
+    if offset / 8 >= string.length() || was_set != words[3].is("1") {
+        set_bit(&mut byte, offset % 8, words[3].is("1"));
+        string.write(offset / 8, &byte).await?;
+        string.save()?;
     }
-    Ok(Reply::flag(bit(&old, offset)))
+    Ok(Reply::flag(was_set))
+}
+
+/// The bytes of a string that hold these bits, and where the bits lie in them.
+async fn bytes_with(tx: &Tx, head: &Head, bits: &Range<usize>) -> Result<(Bytes, Range<usize>)> {
+    let bytes = tx.substring(head, bits.start / 8..bits.end.div_ceil(8)).await?;
+    Ok((bytes, bits.start % 8..bits.start % 8 + bits.len()))
 }
 
 /// The bits that `[first [last [BYTE | BIT]]]` names.
-fn bits_of(words: &[Bytes], value: &[u8]) -> Result<Range<usize>> {
+fn bits_of(words: &[Bytes], head: &Head) -> Result<Range<usize>> {
     if words.len() > 3 {
         return Err(Error::SYNTAX);
     }
@@ -78,7 +90,7 @@ fn bits_of(words: &[Bytes], value: &[u8]) -> Result<Range<usize>> {
         Some(_) | None => 8,
     };
     let last = words.get(1).map_or(Ok(-1), |word| word.integer())?;
-    let positions = span(first, last, value.len() * 8 / step);
+    let positions = span(first, last, head.value_bytes() * 8 / step);
     Ok(positions.start * step..positions.end * step)
 }
 
@@ -99,7 +111,7 @@ fn ones(value: &[u8], bits: &Range<usize>) -> usize {
 }
 
 async fn bitcount(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
-    let Some(value) = read(tx, &words[1]).await? else {
+    let Some(head) = tx.head_of(&words[1], Kind::String).await? else {
         return Ok(Reply::Integer(0));
     };
     match &words[2..] {
@@ -110,7 +122,8 @@ async fn bitcount(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
         _ => {}
     }
     let mut count = 0;
-    for chunk in chunks(bits_of(&words[2..], &value)?) {
+    let (value, within) = bytes_with(tx, &head, &bits_of(&words[2..], &head)?).await?;
+    for chunk in chunks(within) {
         tx.work(1).await;
         count += ones(&value, &chunk);
     }
@@ -122,17 +135,18 @@ async fn bitpos(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
         number @ (0 | 1) => number == 1,
         _ => return Err(Error::fixed("ERR The bit argument must be 1 or 0.")),
     };
-    let Some(value) = read(tx, &words[1]).await? else {
+    let Some(head) = tx.head_of(&words[1], Kind::String).await? else {
         return Ok(Reply::Integer(-i64::from(wanted)));
     };
-    let bits = bits_of(&words[3..], &value)?;
-    for mut chunk in chunks(bits.clone()) {
+    let bits = bits_of(&words[3..], &head)?;
+    let (value, within) = bytes_with(tx, &head, &bits).await?;
+    for mut chunk in chunks(within) {
         tx.work(1).await;
         let ones_if_absent = if wanted { 0 } else { chunk.len() };
         if ones(&value, &chunk) != ones_if_absent
             && let Some(offset) = chunk.find(|&offset| bit(&value, offset) == wanted)
         {
-            return Ok(Reply::count(offset));
+            return Ok(Reply::count(bits.start / 8 * 8 + offset));
         }
     }
     // Without an end of the range, the string counts as padded with zeros.

@@ -23,15 +23,17 @@ pub(crate) const SPECS: &[Spec] = &[
 const DIGEST_BYTES: usize = 16;
 
 /// Compares a key's string with the operand. A missing key is unequal to every operand.
-pub(crate) fn holds(comparison: Comparison, operand: &Bytes, head: Option<&Head>) -> Result<bool> {
+pub(crate) async fn holds(tx: &Tx, comparison: Comparison, operand: &Bytes, head: Option<&Head>) -> Result<bool> {
     let is_equal = match head {
         None => false,
         Some(head) if head.kind != Kind::String => return Err(Error::WRONG_TYPE),
-        Some(head) if !comparison.is_of_digest => head.body == *operand,
+        Some(head) if !comparison.is_of_digest => {
+            head.value_bytes() == operand.len() && tx.string(head.clone()).await? == *operand
+        }
         Some(_) if operand.len() != DIGEST_BYTES => {
             return Err(Error::fixed("ERR must be exactly 16 hexadecimal characters"));
         }
-        Some(head) => operand.is(&digest_of(&head.body)),
+        Some(head) => operand.is(&digest_of(&tx.string(head.clone()).await?)),
     };
     Ok(is_equal == comparison.must_equal)
 }
@@ -49,19 +51,23 @@ async fn delex(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let unknown = Error::fixed("ERR Invalid condition. Use IFEQ, IFNE, IFDEQ, or IFDNE");
     let is_allowed = match &words[2..] {
         [] => true,
-        [option, operand] => holds(
-            Comparison::of_option(option).ok_or(unknown)?,
-            operand,
-            tx.head_of(&words[1], Kind::String)
-                .await
-                .map_err(|error| match error {
-                    torc_txn::Error::WrongKind => {
-                        Error::fixed("ERR Key should be of string type if conditions are specified")
-                    }
-                    error => error.into(),
-                })?
-                .as_ref(),
-        )?,
+        [option, operand] => {
+            holds(
+                tx,
+                Comparison::of_option(option).ok_or(unknown)?,
+                operand,
+                tx.head_of(&words[1], Kind::String)
+                    .await
+                    .map_err(|error| match error {
+                        torc_txn::Error::WrongKind => {
+                            Error::fixed("ERR Key should be of string type if conditions are specified")
+                        }
+                        error => error.into(),
+                    })?
+                    .as_ref(),
+            )
+            .await?
+        }
         _ => return Err(Error::arity("delex")),
     };
     Ok(Reply::flag(is_allowed && tx.remove(&words[1]).await?))

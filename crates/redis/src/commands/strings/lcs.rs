@@ -64,7 +64,8 @@ async fn string(tx: &Tx, key: &[u8]) -> Result<Bytes> {
         Some(head) if head.kind != Kind::String => {
             Err(Error::fixed("ERR The specified keys must contain string values"))
         }
-        head => Ok(head.map(|head| head.body).unwrap_or_default()),
+        Some(head) => Ok(tx.string(head).await?),
+        None => Ok(Bytes::new()),
     }
 }
 

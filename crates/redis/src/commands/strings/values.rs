@@ -1,8 +1,7 @@
-//! The commands that read and write strings and counters. A string's whole value lies in its key's main record, the
-//! *head*.
+//! The commands that read and write strings and counters. A *head* is a key's main record.
 
 use bytes::Bytes;
-use torc_txn::{Head, Kind};
+use torc_txn::{Head, Kind, StringEditor};
 
 use crate::commands::keys::expiry::Deadline;
 use crate::commands::strings::conditions;
@@ -47,7 +46,10 @@ fn deadline_of(options: &StringOptions, tx: &Tx, words: &[Bytes]) -> Result<Opti
 
 /// The string at a key.
 pub(crate) async fn read(tx: &Tx, key: &[u8]) -> Result<Option<Bytes>> {
-    Ok(tx.head_of(key, Kind::String).await?.map(|head| head.body))
+    match tx.head_of(key, Kind::String).await? {
+        Some(head) => Ok(Some(tx.string(head).await?)),
+        None => Ok(None),
+    }
 }
 
 /// Changes the string at a key. Its expiry and content type stay.
@@ -66,14 +68,6 @@ fn replace(tx: &Tx, key: &[u8], old: Option<&Head>, value: Bytes) -> Result<()> 
     Ok(tx.replace_head(key, old, &head)?)
 }
 
-/// A copy of the string, filled with zeros up to `length`.
-pub(crate) fn padded(tx: &Tx, value: &[u8], length: usize) -> Result<Vec<u8>> {
-    tx.check_value(length)?;
-    let mut copy = vec![0; length.max(value.len())];
-    copy[..value.len()].copy_from_slice(value);
-    Ok(copy)
-}
-
 /// The indexes from `first` to `last`, within `length`. Negative ones count from the end.
 pub(crate) fn span(first: i64, last: i64, length: usize) -> std::ops::Range<usize> {
     let position = |index: i64| if index < 0 { (index + length as i64).max(0) } else { index } as usize;
@@ -84,6 +78,7 @@ pub(crate) fn span(first: i64, last: i64, length: usize) -> std::ops::Range<usiz
 async fn get(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     match tx.head(&words[1]).await? {
         None => Ok(Reply::Nil),
+        Some(head) if head.is_chunked() => Ok(Reply::Bulk(tx.string(head).await?)),
         Some(head) if head.kind == Kind::String => Ok(Reply::Bulk(head.body)),
         Some(_) => Err(Error::WRONG_TYPE),
     }
@@ -128,11 +123,13 @@ async fn write(tx: &Tx, words: &[Bytes], value: &Bytes, options: StringOptions) 
         None => true,
         Some(SetCondition::Missing) => old.is_none(),
         Some(SetCondition::Exists) => old.is_some(),
-        Some(SetCondition::Compares(comparison, at)) => conditions::holds(comparison, &words[at], old.as_ref())?,
+        Some(SetCondition::Compares(comparison, at)) => {
+            Box::pin(conditions::holds(tx, comparison, &words[at], old.as_ref())).await?
+        }
     };
     let reply = match (options.answers_old, &old) {
         (true, Some(old)) if old.kind != Kind::String => return Err(Error::WRONG_TYPE),
-        (true, Some(old)) => Reply::Bulk(old.body.clone()),
+        (true, Some(old)) => Reply::Bulk(tx.string(old.clone()).await?),
         (false, _) if is_allowed => Reply::OK,
         (true, None) | (false, _) => Reply::Nil,
     };
@@ -161,22 +158,22 @@ async fn getex(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let Some(mut head) = tx.head_of(&words[1], Kind::String).await? else {
         return Ok(Reply::Nil);
     };
+    let value = tx.string(head.clone()).await?;
     if let Some(deadline) = deadline_of(&options, tx, words)? {
-        deadline.apply(tx, &words[1], head.clone()).await?;
+        deadline.apply(tx, &words[1], head).await?;
     } else if options.has_ttl_word && head.expiry.take().is_some() {
-        tx.put_head(&words[1], &head).await?;
+        tx.put_retimed(&words[1], head).await?;
     }
-    Ok(Reply::Bulk(head.body))
+    Ok(Reply::Bulk(value))
 }
 
 async fn mget(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let mut values = Vec::new();
     for key in &words[1..] {
-        let value = tx
-            .head(key)
-            .await?
-            .filter(|head| head.kind == Kind::String)
-            .map(|head| head.body);
+        let value = match tx.head(key).await? {
+            Some(head) if head.kind == Kind::String => Some(tx.string(head).await?),
+            Some(_) | None => None,
+        };
         tx.hold(value.as_ref().map_or(0, Bytes::len))?;
         values.push(Reply::optional(value));
     }
@@ -218,7 +215,15 @@ async fn decr(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
 
 async fn add(tx: &Tx, key: &[u8], step: i64) -> Result<Reply> {
     let old = tx.head_of(key, Kind::String).await?;
-    let sum = (old.as_ref().map_or(Ok(0), |old| old.body.integer())?)
+    // A string in chunks is too long for a number.
+    let digits = |old: &Head| {
+        if old.is_chunked() {
+            Bytes::new().integer()
+        } else {
+            old.body.integer()
+        }
+    };
+    let sum = (old.as_ref().map_or(Ok(0), digits)?)
         .checked_add(step)
         .ok_or(Error::fixed("ERR increment or decrement would overflow"))?;
     replace(
@@ -239,37 +244,36 @@ async fn incrbyfloat(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
 }
 
 async fn strlen(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
-    Ok(Reply::count(read(tx, &words[1]).await?.unwrap_or_default().len()))
+    let head = tx.head_of(&words[1], Kind::String).await?;
+    Ok(Reply::count(head.as_ref().map_or(0, Head::value_bytes)))
 }
 
 async fn append(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
-    let old = read(tx, &words[1]).await?.unwrap_or_default();
-    overwrite(tx, &words[1], &old, old.len(), &words[2]).await
+    let string = StringEditor::open(tx, &words[1]).await?;
+    overwrite(string.length(), string, &words[2]).await
 }
 
 async fn setrange(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let offset = setrange_offset(&words[2])?;
-    let old = read(tx, &words[1]).await?.unwrap_or_default();
+    let string = StringEditor::open(tx, &words[1]).await?;
     if words[3].is_empty() {
-        return Ok(Reply::count(old.len()));
+        return Ok(Reply::count(string.length()));
     }
-    overwrite(tx, &words[1], &old, offset, &words[3]).await
+    overwrite(offset, string, &words[3]).await
 }
 
-async fn overwrite(tx: &Tx, key: &[u8], old: &[u8], offset: usize, part: &[u8]) -> Result<Reply> {
-    let mut value = padded(tx, old, offset.saturating_add(part.len()))?;
-    value[offset..][..part.len()].copy_from_slice(part);
-    let length = value.len();
-    update(tx, key, value.into()).await?;
+async fn overwrite(offset: usize, mut string: StringEditor<'_>, part: &[u8]) -> Result<Reply> {
+    string.write(offset, part).await?;
+    let length = string.length();
+    string.save()?;
     Ok(Reply::count(length))
 }
 
 async fn getrange(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let first = words[2].integer()?;
     let last = words[3].integer()?;
-    let value = match read(tx, &words[1]).await? {
-        Some(value) if first >= 0 || first <= last => value,
-        _ => Default::default(),
-    };
-    Ok(Reply::Bulk(value.slice(span(first, last, value.len()))))
+    Ok(Reply::Bulk(match tx.head_of(&words[1], Kind::String).await? {
+        Some(head) if first >= 0 || first <= last => tx.substring(&head, span(first, last, head.value_bytes())).await?,
+        _ => Bytes::new(),
+    }))
 }

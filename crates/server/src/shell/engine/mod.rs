@@ -22,6 +22,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
+use torc_core::base::features;
 use torc_core::base::id::{BucketId, NodeId, RequestId, Token};
 use torc_core::base::time::{Now, Time};
 use torc_core::cluster::ring::Ring;
@@ -161,6 +162,9 @@ impl Engine {
                 .set_spare(self.budget.clients(self.held_bytes()));
             let controller = &self.node.background().controller;
             self.store.set_has_clients(controller.is_felt(self.now.time));
+            if self.shared.ring().cluster().has_feature(features::RELEASE_0_5) {
+                self.store.allow_newest_format();
+            }
         }
         self.share.holds(self.node.read_budget_taken());
         self.update_memory_budget();

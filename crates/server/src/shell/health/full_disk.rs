@@ -4,13 +4,18 @@
 //! [`DiskSpace`]. `Engine::store_health` logs the change and passes it to the core. While space is scarce, the core
 //! refuses clients' values but lets deletes and repair pass; once it is gone, nothing is written.
 
+use std::time::Duration;
+
 use torc_core::model::storage::DiskSpace;
 use torc_frontends::findings::table;
 use torc_host::checkup::low_space;
-use torc_store::{Budget, StoreStats};
+use torc_store::{Budget, StoreStats, Upkeep};
 
 use super::Report;
 use crate::shell::state::Shell;
+
+/// The store slows writes in bursts, and the finding must not flap.
+const SLOWED_FOR: Duration = Duration::from_secs(5);
 
 pub fn check_space(shell: &Shell, store: &StoreStats, report: &mut Report) {
     let health = shell.engine.borrow().health();
@@ -19,6 +24,13 @@ pub fn check_space(shell: &Shell, store: &StoreStats, report: &mut Report) {
     if health.slow {
         let cause = "syncs are slow: other replicas stamp this node's writes while they can";
         report.add(table::DISK_SLOW.found(cause));
+    }
+    if let Some((upkeep, _)) = store.last_stall.filter(|(_, at)| at.elapsed() < SLOWED_FOR) {
+        report.add(table::WRITES_SLOWED.found(match upkeep {
+            Upkeep::Flushes => "writes are slowed until the write-ahead log is flushed to tables",
+            Upkeep::Compactions => "writes are slowed until compactions catch up",
+            Upkeep::Cleaning => "writes are slowed until the space of overwritten long values is freed",
+        }));
     }
     let still_passes = match health.space {
         DiskSpace::Enough => return report.extend(low_space(free, needed, store.disk_bytes)),

@@ -16,7 +16,7 @@ pub(super) fn store(stats: &StoreStats, exposition: &mut Exposition) {
         ),
         (
             "torc_store_stalls",
-            "Times the write-ahead log waited for flushes or merges",
+            "Times the write-ahead log waited for flushes, merges or cleaning",
             stats.stalls,
         ),
         ("torc_store_slow_batches", "Batches over 50 ms", stats.slow_batches),
@@ -52,6 +52,16 @@ pub(super) fn store(stats: &StoreStats, exposition: &mut Exposition) {
         ),
         ("torc_store_merges", "Merges of tables", stats.merges),
         (
+            "torc_store_cleaner_read_bytes",
+            "Value files that the cleaner has replaced",
+            stats.cleaner_read_bytes,
+        ),
+        (
+            "torc_store_cleaner_written_bytes",
+            "Live values that the cleaner has copied",
+            stats.cleaner_written_bytes,
+        ),
+        (
             "torc_store_memtables_rotated",
             "Another name of torc_store_flushes_total",
             stats.flushes,
@@ -66,7 +76,7 @@ pub(super) fn store(stats: &StoreStats, exposition: &mut Exposition) {
     }
     exposition.counter_of(
         "torc_store_stalled_seconds",
-        "How long the write-ahead log has waited for flushes or merges",
+        "How long the write-ahead log has waited for flushes, merges or cleaning",
         stats.stalled_us as f64 / 1e6,
     );
     for (name, help, value) in [
@@ -79,6 +89,21 @@ pub(super) fn store(stats: &StoreStats, exposition: &mut Exposition) {
             "torc_store_log_bytes",
             "The write-ahead log on disk",
             stats.log_bytes as f64,
+        ),
+        (
+            "torc_store_values_bytes",
+            "Files of long values on disk",
+            stats.values_bytes as f64,
+        ),
+        (
+            "torc_store_values_garbage_bytes",
+            "Estimate of the dead values in those files",
+            stats.values_garbage_bytes as f64,
+        ),
+        (
+            "torc_store_unconverted_bytes",
+            "Files of long values that are still in the form of format 8",
+            stats.unconverted_bytes as f64,
         ),
         (
             "torc_store_journal_bytes",

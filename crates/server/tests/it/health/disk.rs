@@ -6,6 +6,7 @@ use std::os::unix::fs::OpenOptionsExt;
 
 use rustix::fs::OFlags;
 use torc_core::base::id::{ActorEpoch, ActorId, NodeId};
+use torc_core::base::random::Random;
 use torc_core::model::causality::{ClientContext, Context, token};
 use torc_core::model::seal::Seals;
 use torc_frontends::findings::table;
@@ -37,6 +38,23 @@ fn a_disk_is_found_low_then_full_and_a_store_out_of_service() {
     node.start();
     node.await_ready();
     failed.go(node);
+}
+
+/// Each flush replaces all values, and so adds more garbage than the cleaner allows.
+#[test]
+#[ignore = "slow: cargo xtask ci slow-tests"]
+fn writes_that_outrun_the_store_are_slowed_and_the_status_says_why() {
+    let cluster = Cluster::start(&small(1));
+    let mut random = Random::new(1);
+    let value = Vec::from_iter((0..100_000).flat_map(|_| random.next_u64().to_le_bytes()));
+    let mut redis = cluster[0].resp();
+    let slowed = come_while(&cluster[0], &[&table::WRITES_SLOWED], || {
+        for key in 0..100 {
+            redis.insist(&[b"SET", &[key], &value]);
+        }
+    });
+    assert!(slowed.cause(0).starts_with("writes are slowed until"));
+    slowed.go(&cluster[0]);
 }
 
 #[test]

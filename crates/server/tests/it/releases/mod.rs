@@ -5,6 +5,7 @@ mod etcd;
 mod etcd_and_counters;
 mod fixtures;
 mod format_8;
+mod format_9;
 mod lists;
 mod merging;
 mod questions;

@@ -81,8 +81,11 @@ fn top_shows_every_kind_of_bucket_and_who_asks_for_which_key_at_other_nodes() {
             >= 70.0
     );
     assert!(run(&cluster, "top").contains("127.0.0.1 worker"));
-    let listed = on_a_terminal(&["--addr", &cluster[0].http_address(), "bucket", "list"]);
-    assert_eq!(listed.matches(" KiB").count(), 4, "{listed}");
+    // A new leader has to count its bucket first.
+    eventually("the list has all sizes", WAIT, || {
+        let listed = on_a_terminal(&["--addr", &cluster[0].http_address(), "bucket", "list"]);
+        listed.matches(" KiB").count() == 4
+    });
 }
 
 #[test]

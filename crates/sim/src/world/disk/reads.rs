@@ -34,6 +34,7 @@ impl Disk {
                 Err(error) => StoreReply::Failed(error),
             },
             StoreOp::Summarize(ask) => ask.reduce(self.read(&ask.scan())),
+            StoreOp::ScanFronts(ask) => ask.reduce(self.read(&ask.scan())),
             StoreOp::HashRange(ask) => ask.reduce(self.read(&ask.scan())),
             StoreOp::ReadLog { group, after, upto } => {
                 let log = self.durable.logs.get(group);

@@ -20,7 +20,7 @@ fn open(dir: &TempDir) -> Tables {
     Tables::open(dir.path(), CACHE_BYTES).expect("opened")
 }
 
-/// Tables that hold no file open. Table 1 and value file 1 have the record `b`.
+/// Tables that hold no file open. Table 1 and blob file 1 have the record `b`.
 fn unheld() -> (TempDir, Tables) {
     let (dir, _) = new(&["a 1", &format!("b {}", "1".repeat(5_000))]);
     let tables = open(&dir);
@@ -64,7 +64,7 @@ fn a_table_whose_io_errors_last_is_kept_with_its_values() -> io::Result<()> {
 /// An operator may remove the lost records, after which a merge deletes their file as garbage.
 #[test]
 #[ignore = "needs Linux: cargo xtask ci slow-tests"]
-fn a_value_file_whose_io_errors_last_is_kept_also_if_a_merge_drops_it() -> io::Result<()> {
+fn a_blob_file_whose_io_errors_last_is_kept_also_if_a_merge_drops_it() -> io::Result<()> {
     let (dir, tables) = unheld();
     let file = tables.records.dir.join("blobs/1");
     fail(&tables, &file)?;

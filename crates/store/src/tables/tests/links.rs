@@ -1,4 +1,4 @@
-//! Tests of tables whose lists of value files are corrupt.
+//! Tests of tables whose lists of blob files are corrupt.
 
 use std::fs::File;
 use std::io;
@@ -24,7 +24,7 @@ fn long() -> String {
     "1".repeat(4_096)
 }
 
-/// Two tables that point into value file 0: one has the names `a` to `e`, and the other has `z`.
+/// Two tables that point into blob file 0: one has the names `a` to `e`, and the other has `z`.
 fn two_tables() -> (TempDir, Tables) {
     let long = long();
     let short = "2".repeat(3_000);
@@ -67,7 +67,7 @@ fn assert_has_z(tables: &Tables, case: &str) {
 }
 
 #[test]
-fn no_merge_deletes_a_value_file_that_a_corrupt_list_omits() -> io::Result<()> {
+fn no_merge_deletes_a_blob_file_that_a_corrupt_list_omits() -> io::Result<()> {
     // The second merge keeps no record, so `lsm-tree` shows none to its filter.
     let cases = itertools::iproduct!([false, true], ["d 3", "c, d, e"], [FILE_AT, COUNT_AT]);
     for (is_stopped, text, at) in cases {
@@ -93,7 +93,7 @@ fn no_merge_deletes_a_value_file_that_a_corrupt_list_omits() -> io::Result<()> {
 }
 
 #[test]
-fn the_repair_of_a_value_file_saves_the_values_that_a_corrupt_list_omits() -> io::Result<()> {
+fn the_repair_of_a_blob_file_saves_the_values_that_a_corrupt_list_omits() -> io::Result<()> {
     let (dir, tables) = two_tables();
     flip(&tables, "z", FILE_AT, 2)?;
     let tables = restarted(&dir, tables);

@@ -36,7 +36,7 @@ fn a_file_beyond_the_bound_of_handles_is_missed_too_and_left_to_repair() -> io::
     Ok(())
 }
 
-/// After a power failure, the manifest could otherwise name a value file that its folder lacks.
+/// After a power failure, the manifest could otherwise name a blob file that its folder lacks.
 #[test]
 fn a_merge_writes_no_manifest_before_the_folder_of_values_is_synced() -> io::Result<()> {
     let dir = directory();
@@ -102,7 +102,8 @@ fn files_that_are_deleted_as_soon_as_a_manifest_names_them_are_saved() -> io::Re
     let long = "2".repeat(5_000);
     let value = InternalValue::from_components("b", long.as_str(), records.numbers.next(), ValueType::Value);
     records.write(|engine| {
-        write_run(records, engine, std::iter::once(Ok(value)))?;
+        let run = write_run(records, engine, std::iter::once(Ok(value)))?;
+        run.expect("an entry").register(records, engine)?;
         for file in engine.current_version().blob_files.iter() {
             std::fs::remove_file(file.path())?;
         }

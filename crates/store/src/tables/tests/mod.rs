@@ -1,14 +1,19 @@
 //! Tests of the tables, each in its own directory: damage, system faults and disk space.
 
+mod blobs;
+pub(crate) mod cleaning;
+mod conversion;
 mod errors;
 mod footers;
 mod kept;
 mod links;
+pub(crate) mod long_values;
 mod lookup;
 mod missing;
 mod rewrite;
+mod scale;
 mod trash;
-mod values;
+mod value_repair;
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -26,7 +31,7 @@ use lsm_tree::compaction::{MoveDown, PullDown};
 use lsm_tree::{AbstractTree, InternalValue, ValueType};
 use rustix::process::{Resource, Rlimit, setrlimit};
 use tempfile::TempDir;
-use torc_core::model::storage::{Corruption, Direction, StoreError};
+use torc_core::model::storage::{Corruption, StoreError};
 
 use crate::base::lock::lock;
 use crate::base::testing::directory;
@@ -62,7 +67,7 @@ pub(crate) fn flush(tables: &Tables, text: &str) {
 
 /// A scan of all records.
 fn records(tables: &Tables) -> impl Iterator<Item = Result<(Bytes, Bytes), StoreError>> + use<> {
-    let entries = tables.entries(b"", None, Direction::Forwards, |_| true);
+    let entries = tables.entries(b"");
     entries.filter_map_ok(|(name, stored)| Some((Bytes::copy_from_slice(&name), Bytes::copy_from_slice(&stored?))))
 }
 

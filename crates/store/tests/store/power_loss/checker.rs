@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use torc_core::model::storage::{StoreOp, StoreReply};
-use torc_store::{FORMAT, format_of};
+use torc_store::format_of;
 
 use super::disk::Disk;
 use super::workload::{DATA, Promise, STATES, State};
@@ -24,6 +24,10 @@ impl Recovered {
         disk.write_to(&dir.options.dir).expect("writable");
         dir.options.dir.push(DATA);
         let format = format_of(&dir.options.dir);
+        let beside_values = dir.files("store/tables/records/long-values");
+        if format < Some(9) && beside_values.iter().any(|path| path.extension().is_none()) {
+            return Err("a value file was written before its format was durable".into());
+        }
         let mut tested = dir
             .try_open()
             .map_err(|error| format!("the store does not open: {error}"))?;
@@ -42,7 +46,7 @@ impl Recovered {
         if self.steps < promise.steps || self.boots < promise.boots {
             return Err(format!("what was acknowledged is lost: {self:?} after {promise:?}"));
         }
-        if has_markers && self.format != Some(FORMAT) {
+        if has_markers && self.format < Some(8) {
             return Err("an apply marker was written before its format was durable".into());
         }
         Ok(())

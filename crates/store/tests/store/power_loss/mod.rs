@@ -16,7 +16,7 @@ use self::workload::ROUND;
 
 /// The steps that lead to one compaction.
 const SHORT: usize = 5 * ROUND;
-/// The steps that lead to a second compaction, which rewrites value files.
+/// The steps that lead to a second compaction, which rewrites blob files.
 const LONG: usize = 9 * ROUND;
 
 /// What a path is to the store.
@@ -37,6 +37,8 @@ enum Kind {
     Current,
     TablesFolder,
     Table,
+    BlobsFolder,
+    BlobFile,
     ValuesFolder,
     ValueFile,
     Other,
@@ -54,8 +56,10 @@ fn kind_of(call: &Call) -> Kind {
         [.., "records" | "facts"] => Kind::TreeFolder,
         [.., "tables"] => Kind::TablesFolder,
         [.., "tables", _] => Kind::Table,
-        [.., "blobs"] => Kind::ValuesFolder,
-        [.., "blobs", _] => Kind::ValueFile,
+        [.., "blobs"] => Kind::BlobsFolder,
+        [.., "blobs", _] => Kind::BlobFile,
+        [.., "long-values"] => Kind::ValuesFolder,
+        [.., "long-values", _] => Kind::ValueFile,
         [.., name] if name.starts_with('v') => Kind::Manifest,
         [.., name] if name == "current" || name.starts_with(".tmp") => Kind::Current,
         _ => Kind::Other,
@@ -148,11 +152,55 @@ fn the_power_may_fail_after_two_kills_during_the_creation() {
 fn the_power_may_fail_after_any_call() {
     let run = Recording::of_new_store(LONG);
     assert_has_met_each_mechanism(&run);
+    let blob_files = run.find(|call| call.is_creation() && kind_of(call) == Kind::BlobFile);
+    let writers = blob_files.iter().map(|at| run.calls[*at].thread).unique();
+    assert_eq!(writers.count(), 2, "both flushes and compactions write blob files");
+    assert!(!removals(&run, Kind::BlobFile).is_empty());
+    run.assert_survives(0..=run.last());
+}
+
+/// Two rounds in format 8, and then the conversion, flushes into value files and their cleaning.
+fn upgraded() -> Recording {
+    let run = Recording::with_upgrade_at(2 * ROUND, SHORT + ROUND);
+    assert!(!removals(&run, Kind::BlobFile).is_empty(), "a conversion");
     let value_files = run.find(|call| call.is_creation() && kind_of(call) == Kind::ValueFile);
     let writers = value_files.iter().map(|at| run.calls[*at].thread).unique();
-    assert_eq!(writers.count(), 2, "both flushes and compactions write value files");
-    assert!(!removals(&run, Kind::ValueFile).is_empty());
-    run.assert_survives(0..=run.last());
+    assert_eq!(
+        writers.count(),
+        3,
+        "the conversion, flushes and the cleaner write value files"
+    );
+    run
+}
+
+#[test]
+#[ignore = "slow, and needs strace: cargo xtask ci slow-tests"]
+fn the_power_may_fail_after_any_call_of_a_conversion_or_a_cleaning() {
+    let run = upgraded();
+    run.assert_survives(run.opened()..=run.last());
+}
+
+#[test]
+#[ignore = "slow, and needs strace: cargo xtask ci slow-tests"]
+fn the_power_may_fail_after_a_kill_has_left_the_name_of_a_value_file_unsynced() {
+    let run = upgraded();
+    for sync in syncs(&run, Kind::ValuesFolder) {
+        let restart = run.killed_after(sync - 1).restart(0);
+        restart.assert_survives(calls_of_start(&restart).chain([restart.last()]));
+    }
+}
+
+#[test]
+#[ignore = "slow, and needs strace: cargo xtask ci slow-tests"]
+fn a_missing_sync_of_a_value_file_or_its_folder_is_caught() {
+    let run = upgraded();
+    for kind in [Kind::ValueFile, Kind::ValuesFolder] {
+        let mut faulty = run.clone();
+        for at in syncs(&run, kind) {
+            faulty.calls[at].action = Action::Sync { overlapped: usize::MAX };
+        }
+        assert!(faulty.check([run.last()]).is_err(), "{kind:?}");
+    }
 }
 
 /// Interrupts the workload just before the last sync of each kind of file, and after its clean stop. The power then
@@ -206,10 +254,12 @@ fn each_kind_of_missing_sync_is_caught() {
         (Kind::Current, opened..=last, "does not open"),
         (Kind::TablesFolder, opened..=last, "does not open"),
         (Kind::Table, opened..=last, "does not open"),
-        (Kind::ValuesFolder, opened..=last, "does not open"),
-        (Kind::ValueFile, opened..=last, "does not open"),
+        (Kind::BlobsFolder, opened..=last, "does not open"),
+        (Kind::BlobFile, opened..=last, "does not open"),
     ];
     let synced_kinds = run.calls.iter().filter(|call| call.is_sync()).map(kind_of).unique();
+    // That folder is empty in format 8, and has its own test.
+    let synced_kinds = synced_kinds.filter(|kind| *kind != Kind::ValuesFolder);
     assert_eq!(synced_kinds.count(), planted.len(), "each kind of sync has its row");
     for (kind, calls, complaint) in planted {
         let mut faulty = run.clone();

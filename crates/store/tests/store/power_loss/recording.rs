@@ -26,6 +26,7 @@ pub struct Moment {
     disk: Disk,
     promise: Promise,
     pub has_markers: bool,
+    upgrade_step: usize,
 }
 
 pub struct Failure {
@@ -34,11 +35,17 @@ pub struct Failure {
 }
 
 impl Recording {
+    /// The store stays in format 8.
     pub fn of_new_store(steps: usize) -> Self {
+        Self::with_upgrade_at(usize::MAX, steps)
+    }
+
+    pub fn with_upgrade_at(upgrade_step: usize, steps: usize) -> Self {
         let start = Moment {
             disk: Disk::empty(),
             promise: Promise::default(),
             has_markers: false,
+            upgrade_step,
         };
         start.restart(steps)
     }
@@ -128,7 +135,8 @@ impl Moment {
         let real = Dir::in_memory();
         let root = real.options.dir.canonicalize().expect("it exists");
         self.disk.write_to(&root).expect("writable");
-        let calls = trace::record(&workload::command(&root, first..first + steps), &root);
+        let command = workload::command(&root, first..first + steps, self.upgrade_step);
+        let calls = trace::record(&command, &root);
         let recording = Recording { start: self, calls };
 
         let replayed = Dir::in_memory();

@@ -26,12 +26,13 @@ pub const DATA: &str = "torc/n1";
 pub const ROUND: usize = 9;
 const FILLING: usize = 5;
 const ROUNDS_MAX: usize = 12;
-/// A value of this length goes into a value file.
+/// A value of this length goes into a value file, or before format 9 into a blob file.
 const LONG_BYTES: usize = 4_200;
 
 const ROOT_VARIABLE: &str = "TORC_STORE_TEST_DIR";
 const FIRST_VARIABLE: &str = "TORC_STORE_TEST_FIRST_STEP";
 const END_VARIABLE: &str = "TORC_STORE_TEST_END_STEP";
+const UPGRADE_VARIABLE: &str = "TORC_STORE_TEST_UPGRADE_STEP";
 
 /// The state after each number of steps. All differ.
 pub static STATES: LazyLock<Vec<State>> = LazyLock::new(|| {
@@ -98,13 +99,15 @@ impl Promise {
     }
 }
 
-/// A process that opens the store below `root`, takes these steps, and stops cleanly.
-pub fn command(root: &Path, steps: Range<usize>) -> Command {
+/// A process that opens the store below `root`, takes these steps, and stops cleanly. From `upgrade_step` on, the store
+/// may use the newest format.
+pub fn command(root: &Path, steps: Range<usize>, upgrade_step: usize) -> Command {
     let mut child = Command::new(std::env::current_exe().expect("this test"));
     child.args(["--exact", "power_loss::workload::child", "--ignored", "--nocapture"]);
     child.env(ROOT_VARIABLE, root);
     child.env(FIRST_VARIABLE, steps.start.to_string());
     child.env(END_VARIABLE, steps.end.to_string());
+    child.env(UPGRADE_VARIABLE, upgrade_step.to_string());
     child
 }
 
@@ -116,6 +119,7 @@ fn child() {
     };
     let number = |name| std::env::var(name).expect("set").parse::<usize>().expect("a number");
     let steps = number(FIRST_VARIABLE)..number(END_VARIABLE);
+    let upgrade_step = number(UPGRADE_VARIABLE);
     let mut dir = Dir::new();
     dir.options.dir = Path::new(&root).join(DATA);
     // A periodic sync could hide a missing one.
@@ -126,6 +130,9 @@ fn child() {
     // A node shows what its start has found, so that must stay even if it was never acknowledged.
     promise(steps.start);
     for number in steps.clone() {
+        if number >= upgrade_step {
+            tested.store.allow_newest_format();
+        }
         if number % ROUND == FILLING {
             await_tables(&mut tested);
         }
@@ -145,6 +152,9 @@ fn child() {
     }
     await_tables(&mut tested);
     tested.until(|_| dir.segments().len() == 1);
+    if steps.contains(&upgrade_step) {
+        tested.until(|store| store.stats().unconverted_bytes == 0 && store.stats().cleaner_written_bytes > 0);
+    }
     let marker = CleanMarker {
         incarnation: boots,
         ..MARKER
@@ -167,7 +177,7 @@ fn step(number: usize, before: &State) -> StoreOp {
     let mut writes = writes(number as u64);
     match number % ROUND {
         0 => {
-            // This value is never replaced, so a compaction has to move it out of its value file.
+            // This value is never replaced, so it has to be moved out of its file.
             writes.push(write(key(100 + round), noise(round, LONG_BYTES)));
             commit(writes, Synced)
         }

@@ -1,4 +1,4 @@
-//! Tests of the repair of value files.
+//! Tests of the repair of blob files.
 
 use std::path::PathBuf;
 use std::sync::atomic::Ordering::Relaxed;
@@ -31,7 +31,7 @@ fn value(number: usize) -> Bytes {
         .into()
 }
 
-/// Tables with one value file, which is not open yet, and its path.
+/// Tables with one blob file, which is not open yet, and its path.
 fn written(count: usize) -> (TempDir, Tables, PathBuf) {
     let (dir, tables) = new(&[]);
     let items = (0..count).map(|number| Ok((name(number).into(), Some(value(number)))));
@@ -129,7 +129,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(48))]
 
     #[test]
-    fn any_wrong_byte_of_a_value_file_costs_one_record_at_most(at in any::<Index>(), bits in 1..=u8::MAX) {
+    fn any_wrong_byte_of_a_blob_file_costs_one_record_at_most(at in any::<Index>(), bits in 1..=u8::MAX) {
         let (_dir, tables, file) = written(12);
         let mut bytes = std::fs::read(&file).expect("readable");
         *at.get_mut(&mut bytes) ^= bits;

@@ -1,4 +1,4 @@
-//! Reads *separated* values: long ones, which lie in value files. Each has its own checksum, so a bad one harms no
+//! Reads *separated* values: long ones, which lie in blob files. Each has its own checksum, so a bad one harms no
 //! other. `lsm-tree` can read a value only by looking its *name* (storage key) up once more, and trusts the lengths in
 //! the file, which no checksum covers. This module takes them from the pointer.
 //!
@@ -41,8 +41,8 @@ impl From<Unread> for io::Error {
     }
 }
 
-/// The value files of a snapshot.
-pub(super) struct ValueFiles {
+/// The blob files of a snapshot.
+pub(super) struct BlobFiles {
     /// In the order of their numbers. Holding them keeps `lsm-tree` from deleting a replaced one.
     files: Arc<[BlobFile]>,
     dir: PathBuf,
@@ -51,7 +51,7 @@ pub(super) struct ValueFiles {
     errors: Arc<ReadErrors>,
 }
 
-impl ValueFiles {
+impl BlobFiles {
     pub(crate) fn new(tree: &AnyTree, files: &Arc<[BlobFile]>, errors: &Arc<ReadErrors>) -> Self {
         let config = tree.tree_config();
         Self {
@@ -102,7 +102,7 @@ impl ValueFiles {
     }
 }
 
-/// An entry of a value file that has its checksum.
+/// An entry of a blob file that has its checksum.
 pub(super) struct VerifiedValue {
     pub name: Vec<u8>,
     pub compressed: Vec<u8>,
@@ -119,7 +119,7 @@ impl VerifiedValue {
     }
 }
 
-/// Verifies the next entry of a value file.
+/// Verifies the next entry of a blob file.
 pub(super) fn verify_next(file: &mut impl Read) -> io::Result<VerifiedValue> {
     let mut header = [0; HEADER_BYTES];
     file.read_exact(&mut header)?;

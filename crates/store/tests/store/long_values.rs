@@ -1,0 +1,91 @@
+//! Long values in value files: what is answered without them, and their space.
+
+use torc_core::base::random::Random;
+use torc_core::base::time::Wall;
+use torc_core::model::bucket::{Durability, StorageClass};
+use torc_core::model::causality::Record;
+use torc_core::model::hashes::HashRange;
+use torc_core::model::outline::ScanFronts;
+use torc_core::model::storage::{ScanPage, StoreError, StoreOp};
+use torc_core::model::summary::{Detail, Summarize};
+
+use crate::harness::{BUCKET, Dir, Tested, all_of, commit, key, write};
+
+fn noise(seed: u64) -> Vec<u8> {
+    let mut random = Random::new(seed);
+    (0..600 + seed % 600)
+        .flat_map(|_| random.next_u64().to_le_bytes())
+        .collect()
+}
+
+fn flushed(tested: Tested) -> Tested {
+    tested.stop().flush().open()
+}
+
+fn upgraded(mut tested: Tested) -> Tested {
+    tested.store.allow_newest_format();
+    let dir = tested.dir.options.dir.clone();
+    tested.until(|store| torc_store::format_of(&dir) == Some(9) && store.stats().unconverted_bytes == 0);
+    tested
+}
+
+/// The pages that listings, counts, Merkle trees and `SCAN` ask for.
+fn listings(tested: &mut Tested) -> Vec<ScanPage> {
+    let class = StorageClass::Disk;
+    let summary = |detail| {
+        StoreOp::Summarize(Box::new(Summarize {
+            range: all_of(BUCKET),
+            class,
+            records_max: 30,
+            detail,
+            clears: Vec::new(),
+        }))
+    };
+    let fronts = ScanFronts {
+        range: all_of(BUCKET),
+        records_max: 30,
+    };
+    let hashes = HashRange::new(all_of(BUCKET), class, (30, 100_000));
+    let others = [
+        StoreOp::ScanFronts(Box::new(fronts)),
+        StoreOp::HashRange(Box::new(hashes)),
+    ];
+    let details = [Detail::Keys, Detail::FirstFields, Detail::Count(Wall(1))];
+    let asked = details.map(summary).into_iter().chain(others);
+    asked.map(|op| tested.page(op)).collect()
+}
+
+/// Replicas compare these pages, and each may have its records elsewhere.
+#[test]
+#[ignore = "takes seconds: cargo xtask ci tests"]
+fn listings_are_alike_wherever_the_records_lie_and_need_no_value_file() {
+    let mut tested = Dir::in_memory().open();
+    tested.fill(0..20, noise);
+    let plain = (20..40).map(|at| write(key(at), Some(Record::plain(noise(at).into()).into())));
+    tested.run([commit(plain, Durability::Synced)]);
+    let in_log = listings(&mut tested);
+    let mut tested = flushed(tested);
+    assert!(listings(&mut tested) == in_log, "in blob files");
+    let dir = upgraded(tested).stop();
+    for file in dir.files("store/tables/records/long-values") {
+        std::fs::write(&file, vec![0; file.metadata().expect("there").len() as usize]).expect("writable");
+    }
+    let mut tested = dir.open();
+    assert!(listings(&mut tested) == in_log, "in value files");
+    assert_eq!(tested.get(&key(1)), Err(StoreError::Damaged));
+}
+
+#[test]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
+fn the_space_of_overwritten_values_comes_back_under_writes() {
+    let mut tested = upgraded(Dir::in_memory().open());
+    tested.fill(0..6_000, noise);
+    tested = flushed(tested);
+    tested.until(|store| store.stats().values_bytes > 0);
+    let live_bytes = tested.store.stats().values_bytes;
+    for round in 1..6 {
+        tested.fill(0..6_000, |at| noise(at + 600 * round));
+    }
+    tested.until(|store| store.stats().cleaner_read_bytes > 0 && store.stats().values_bytes < live_bytes * 3 / 2);
+    flushed(tested).holds(0..6_000, |at| noise(at + 3_000));
+}
