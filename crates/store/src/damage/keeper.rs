@@ -37,7 +37,7 @@ pub(crate) struct Keeper {
     pub directory: Directory,
     /// Each before those within it.
     folders: Vec<Folder>,
-    /// Hands the tables and value files that can't be saved to the repair of corrupt files.
+    /// Hands the tables and blob files that can't be saved to the repair of corrupt files.
     reports: Reports,
 }
 

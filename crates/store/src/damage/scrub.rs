@@ -333,7 +333,7 @@ mod tests {
         })));
         tables.flush((0..=count).map(|hash| Ok((key(hash).to_bytes(), Some(stored.clone())))))?;
         // All values but the last are overwritten.
-        let file = tables.files().into_values().last().expect("a value file").path;
+        let file = tables.files().into_values().last().expect("a blob file").path;
         let mut bytes = std::fs::read(&file)?;
         let last_at = bytes.windows(4).rposition(|magic| magic == b"BLOB");
         bytes[..last_at.expect("a value")].fill(0);

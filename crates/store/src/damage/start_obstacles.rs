@@ -1,4 +1,4 @@
-//! Damage that the running store does not feel, but that prevents the next start: a table or value file that was
+//! Damage that the running store does not feel, but that prevents the next start: a table or blob file that was
 //! overwritten in place, and corrupt *facts* (the node's metadata), which only a start reads.
 
 use std::collections::BTreeSet;

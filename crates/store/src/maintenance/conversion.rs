@@ -21,6 +21,8 @@ const MERGES_PER_TABLE: usize = 4;
 pub(crate) struct Conversion {
     pub due: Instant,
     retry_after: Duration,
+    /// How many blob files the last step has found.
+    files_count: usize,
     /// The blob files that have no live values any more, or wait for their repair.
     done: BTreeSet<u64>,
     batch_bytes: u64,
@@ -32,6 +34,7 @@ impl Conversion {
         Self {
             due: Instant::now(),
             retry_after: RETRY_MIN,
+            files_count: 0,
             done: BTreeSet::new(),
             batch_bytes: 0,
             merges_left: 0,
@@ -50,6 +53,9 @@ impl Conversion {
             return Ok(());
         }
         let files = tables.blob_files();
+        if files.len() < std::mem::replace(&mut self.files_count, files.len()) {
+            self.retry_after = RETRY_MIN;
+        }
         self.done.retain(|done| files.binary_search(done).is_ok());
         if self.done.is_empty() {
             self.merges_left = 0;

@@ -47,16 +47,33 @@ impl Tables {
         let old = settled[chosen].to_vec();
         let may_rest = files.garbage_bytes() * 100 < files.bytes() * HURRYING_PERCENT;
         drop(files);
-        let cleaned = self.rewrite_values(&old, |writer| {
-            for file in &old {
+        self.clean_files(&old, may_rest).map(Some)
+    }
+
+    /// Frees the space of the values that failed flushes have written. The cleaner leaves those alone, and each retry
+    /// adds more. The caller holds the lock of flushes.
+    pub(super) fn clean_failed_flushes(&self) -> io::Result<()> {
+        let files = self.values.files();
+        let failed = files.0[self.values.settled(&files)..].to_vec();
+        if failed.is_empty() {
+            return Ok(());
+        }
+        drop(files);
+        // Reopening the tables decides whether the flush has come into force.
+        self.records.write(|_engine| Ok(()))?;
+        self.clean_files(&failed, false).map(drop)
+    }
+
+    fn clean_files(&self, old: &[Arc<ValueFile>], may_rest: bool) -> io::Result<Cleaned> {
+        self.rewrite_values(old, |writer| {
+            for file in old {
                 let mut reader = file.reader(0)?;
                 while let Some(frames) = file.read_on(&mut reader, BATCH_BYTES)? {
                     self.copy_live(&frames, writer, may_rest)?;
                 }
             }
             Ok(())
-        });
-        cleaned.map(Some)
+        })
     }
 
     /// Replaces neighbouring files with the one that `fill` writes.

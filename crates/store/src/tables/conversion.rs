@@ -10,7 +10,6 @@ use bytes::Bytes;
 use itertools::Itertools;
 use lsm_tree::AbstractTree;
 
-use crate::base::lock::lock;
 use crate::disk::errors::damaged;
 use crate::disk::page_cache::Wait;
 use crate::tables::blob_files::verify_next;
@@ -45,9 +44,11 @@ impl Tables {
         if bytes > bytes_max {
             return Ok(None);
         }
-        let names = names_in(&path).map_err(noted)?;
+        let mut names = names_in(&path).map_err(noted)?;
+        // These look-ups wait for the disk, so that those under the lock need not.
+        names.retain(|name| !matches!(self.live_in(number, name.clone()), Ok(None)));
         // No flush may come between the look-up of a name and its new entry, which would then hide a newer version.
-        let _alone = lock(&self.flushing);
+        let _alone = self.begin_flush();
         let items = names
             .into_iter()
             .filter_map(|name| self.live_in(number, name).transpose());

@@ -16,6 +16,8 @@ use crate::values::writer::ValueWriter;
 
 /// A sample has between half as many names and this many.
 const SAMPLE_NAMES_MAX: usize = 2_048;
+/// One sampled value condemns at most this part of its file. What else it stands for lies in other files.
+const SAMPLED_PART_MAX: u64 = 8;
 
 pub(super) struct Separation<'a> {
     folder: &'a ValueFolder,
@@ -27,7 +29,7 @@ pub(super) struct Separation<'a> {
     sample: Vec<Bytes>,
     stride: u64,
     names: u64,
-    /// The numbers of the values that the sample replaces, and about how many bytes each stands for.
+    /// The numbers of the values that the sample replaces, and their bytes.
     replaced: Vec<(u64, u64)>,
 }
 
@@ -82,12 +84,16 @@ impl<'a> Separation<'a> {
         if tree.read().values.end() == 0 {
             return Ok(());
         }
+        for name in &self.sample {
+            // A look-up that would wait still starts its read, so the disk does them at once.
+            let _ = guard(|| tree.read().find(0, name, Wait::IfUnknown));
+        }
         for name in std::mem::take(&mut self.sample) {
             let current = tree.read();
             // A look-up that fails counts as no garbage. The cleaner measures each file again now and then.
             let found = guard(|| current.find(0, &name, Wait::Always)).ok().flatten();
             if let Some(pointer) = found.as_ref().and_then(|found| current.values.pointer_of(found)) {
-                (self.replaced).push((pointer.number, self.stride * u64::from(pointer.frame_bytes)));
+                self.replaced.push((pointer.number, pointer.frame_bytes.into()));
             }
         }
         Ok(())
@@ -96,9 +102,18 @@ impl<'a> Separation<'a> {
     /// The tables of the flush are in force.
     pub(super) fn end(self) {
         let files = self.folder.files();
+        let mut elsewhere_bytes = 0;
         for &(number, bytes) in &self.replaced {
             if let Some(file) = files.file_of(number) {
-                file.garbage.fetch_add(bytes, Relaxed);
+                let own_bytes = (self.stride * bytes).min(bytes.max(file.bytes / SAMPLED_PART_MAX));
+                file.garbage.fetch_add(own_bytes, Relaxed);
+                elsewhere_bytes += self.stride * bytes - own_bytes;
+            }
+        }
+        if elsewhere_bytes > 0 {
+            let share = elsewhere_bytes as f64 / files.bytes().max(1) as f64;
+            for file in files.0.iter() {
+                file.garbage.fetch_add((file.bytes as f64 * share) as u64, Relaxed);
             }
         }
         self.folder.on_flushed();

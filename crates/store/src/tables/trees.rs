@@ -5,7 +5,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::{Acquire, Relaxed};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use bytes::Bytes;
 use itertools::Itertools;
@@ -242,7 +242,7 @@ impl Tables {
     /// # Errors
     /// None, some or all of the items were written. The caller must write them again before it writes anything else.
     pub(crate) fn flush(&self, items: impl Iterator<Item = Item>) -> io::Result<()> {
-        let _alone = lock(&self.flushing);
+        let _alone = self.begin_flush();
         let mut items = items.peekable();
         let tree = match items.peek() {
             Some(Ok((name, _))) => self.tree_of(name),
@@ -259,6 +259,14 @@ impl Tables {
         self.are_facts_suspected.fetch_or(has_corrupt_fact, Relaxed);
         *lock(&tree.reclaimed) = None;
         Ok(())
+    }
+
+    /// Takes the lock of flushes.
+    pub(super) fn begin_flush(&self) -> MutexGuard<'_, ()> {
+        let alone = lock(&self.flushing);
+        // What is left goes to the cleaner once a flush succeeds.
+        let _ = self.clean_failed_flushes();
+        alone
     }
 
     /// Deletes the replaced files of both trees that nobody reads any more. Each merge does that for its own tree, but

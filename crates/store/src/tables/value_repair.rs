@@ -65,8 +65,12 @@ impl ValueRepairs {
     /// `is_in_log` says whether the WAL has a newer version of a name.
     pub(crate) fn step(&mut self, tables: &Tables, now: Instant, is_in_log: &dyn Fn(&[u8]) -> bool) -> Progress {
         // Somebody may have put a copy in a file's place.
+        if tables.values.adopt_copies().is_ok_and(|has_adopted| has_adopted) {
+            tables.records.publish_values();
+        }
         let stands = |repair: &Repair| repair.file.is_bad() && modified_at(&repair.file) == repair.modified_at;
         self.waiting.retain(stands);
+        self.searched.retain(stands);
         if self.searched.is_empty() {
             self.begin_search(tables, now);
         }

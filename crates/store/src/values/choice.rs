@@ -62,6 +62,8 @@ pub(crate) fn choose(files: &[Option<Candidate>], file_bytes: u64, urgency: Urge
     let worth = worth.filter_map(|(at, file)| Some((at, file.filter(|file| file.has(percent))?.share())));
     let worst = worth.max_by(|(_, a), (_, b)| a.total_cmp(b));
     let first = match worst {
+        // Neighbours may need more room than there is.
+        Some((at, _)) if urgency == Urgency::SpaceIsShort => return Some(at..at + 1),
         Some((at, _)) => at,
         None => files
             .windows(SMALL_FILES_MIN)
@@ -119,6 +121,7 @@ mod tests {
     fn neighbours_are_joined_while_they_fit_but_not_across_a_file_that_must_stay() {
         let files = [(5, 0), (0, 0), (5, 0), (100, 70), (100, 60), (100, 60)];
         assert_eq!(chosen(&files, Urgency::WhileWriting), Some(2..5));
+        assert_eq!(chosen(&files, Urgency::SpaceIsShort), Some(3..4));
         assert_eq!(chosen(&[(5, 0); 7], Urgency::AtRest), None);
         assert_eq!(chosen(&[(5, 0); 30], Urgency::WhileWriting), Some(0..20));
     }

@@ -7,6 +7,7 @@
 use std::cmp::Reverse;
 use std::fmt::{self, Display};
 use std::io;
+use std::ops::Range;
 
 use crate::disk::errors::damaged;
 
@@ -21,7 +22,7 @@ pub(crate) struct FileName {
 /// What the names of a folder amount to.
 #[derive(PartialEq, Eq, Debug, Default)]
 pub(super) struct Listing {
-    /// In order. Their ranges begin at 0, and have no gaps.
+    /// In order, and without gaps.
     pub in_force: Vec<FileName>,
     /// The files whose rewrite is in force.
     pub replaced: Vec<FileName>,
@@ -42,6 +43,10 @@ impl FileName {
         let generation = 0;
         Self { first, end, generation }
     }
+
+    pub(super) fn is_missing(self) -> bool {
+        self.generation == 0
+    }
 }
 
 impl Display for FileName {
@@ -61,10 +66,11 @@ pub(super) fn parse_end_mark(text: &str) -> Option<u64> {
 
 impl Listing {
     /// A rewrite covers the whole ranges of the files that it replaces, so the widest and then the latest file wins.
-    pub(super) fn of(mut names: Vec<FileName>, marked_end: u64) -> io::Result<Self> {
+    /// The listing covers at least `numbers`.
+    pub(super) fn of(mut names: Vec<FileName>, numbers: Range<u64>) -> io::Result<Self> {
         names.sort_by_key(|name| (name.first, Reverse(name.end), Reverse(name.generation)));
         let mut listing = Self::default();
-        let mut end = 0;
+        let mut end = numbers.start;
         for name in names {
             if name.end <= end {
                 listing.replaced.push(name);
@@ -77,8 +83,8 @@ impl Listing {
             listing.in_force.push(name);
             end = name.end;
         }
-        if marked_end > end {
-            listing.in_force.push(FileName::missing(end, marked_end));
+        if numbers.end > end {
+            listing.in_force.push(FileName::missing(end, numbers.end));
         }
         Ok(listing)
     }
@@ -99,13 +105,13 @@ mod tests {
     #[test]
     fn rewrites_win_and_gaps_are_missing_files() {
         let found = names(&[[0, 5, 1], [5, 9, 3], [0, 9, 4], [12, 20, 1], [12, 20, 2]]);
-        let listing = Listing::of(found, 25).expect("they fit");
+        let listing = Listing::of(found, 0..25).expect("they fit");
         assert_eq!(
             listing.in_force,
             names(&[[0, 9, 4], [9, 12, 0], [12, 20, 2], [20, 25, 0]])
         );
         assert_eq!(listing.replaced, names(&[[0, 5, 1], [5, 9, 3], [12, 20, 1]]));
-        assert!(Listing::of(names(&[[0, 5, 1], [4, 9, 1]]), 0).is_err());
+        assert!(Listing::of(names(&[[0, 5, 1], [4, 9, 1]]), 0..0).is_err());
     }
 
     #[test]

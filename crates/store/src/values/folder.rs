@@ -1,5 +1,6 @@
-//! The folder of value files: which are in force, and how new ones take their places. Only a flush adds numbers, and
-//! only the cleaner replaces files. A replaced file is deleted once its replacement is durable and no reader pins it.
+//! The folder of value files: which are in force, and how new ones take their places. Only a flush adds numbers. Only
+//! the cleaner replaces files, apart from those of failed flushes. A replaced file is deleted once its replacement is
+//! durable and no reader pins it.
 
 use std::fs::File;
 use std::io;
@@ -25,6 +26,8 @@ use crate::values::writer::ValueWriter;
 
 /// The cleaner joins neighbours up to this size.
 const FILE_BYTES: u64 = 32 << 20;
+/// Without an end mark, so many numbers after the last file count as missing. No node has that many values.
+const UNMARKED_NUMBERS: u64 = 1 << 36;
 
 pub(crate) struct ValueFolder {
     pub common: Arc<Common>,
@@ -61,6 +64,16 @@ fn names_in(dir: &Path) -> io::Result<(Vec<FileName>, Vec<u64>)> {
     Ok((names, ends))
 }
 
+/// A file of a listing. One that is missing is noted for its repair.
+fn found_file(name: FileName, common: &Arc<Common>) -> Arc<ValueFile> {
+    let found = common.dir.join(name.to_string()).metadata();
+    let file = ValueFile::new(name, found.map_or(0, |found| found.len()), common);
+    if file.bytes == 0 {
+        common.bad_files.record(&file.path, Verdict::Suspected);
+    }
+    file
+}
+
 impl ValueFolder {
     /// True if `dir` was made completely, and has not been emptied since.
     pub(crate) fn exists(dir: &Path) -> io::Result<bool> {
@@ -80,21 +93,19 @@ impl ValueFolder {
         std::fs::create_dir_all(dir)?;
         remove_unfinished(dir);
         let (names, ends) = names_in(dir)?;
+        let listed_end = names.iter().map(|name| name.end).max();
         let marked_end = ends.iter().copied().max();
-        if marked_end.is_none() {
-            File::create(dir.join(end_mark(0)))?;
+        // The mark sorts last, so an interrupted copy of the folder lacks it together with the newest files.
+        let least_end = marked_end.unwrap_or(listed_end.map_or(0, |end| end + UNMARKED_NUMBERS));
+        let end = least_end.max(listed_end.unwrap_or(0));
+        match marked_end {
+            None => drop(File::create(dir.join(end_mark(end)))?),
+            Some(marked) if marked < end => std::fs::rename(dir.join(end_mark(marked)), dir.join(end_mark(end)))?,
+            Some(_) => {}
         }
-        let listing = Listing::of(names, marked_end.unwrap_or(0))?;
+        let listing = Listing::of(names, 0..end)?;
         let common = Arc::new(Common::new(dir.to_owned(), cache_bytes, open_files_max, errors));
-        let mut files = Vec::new();
-        for name in listing.in_force {
-            let found = dir.join(name.to_string()).metadata();
-            let file = ValueFile::new(name, found.map_or(0, |found| found.len()), &common);
-            if file.bytes == 0 {
-                common.bad_files.record(&file.path, Verdict::Suspected);
-            }
-            files.push(file);
-        }
+        let files = Vec::from_iter(listing.in_force.into_iter().map(|name| found_file(name, &common)));
         for file in files.iter().take(common.open_files_max) {
             // An open file can be put back if it is deleted. A read reports one that does not open.
             let _ = file.open(Wait::Always);
@@ -112,7 +123,7 @@ impl ValueFolder {
             retired: Mutex::new(retired.collect()),
             flushes: AtomicU64::new(1),
             debt_bytes: AtomicU64::new(0),
-            marked_end: Mutex::new(marked_end.unwrap_or(0)),
+            marked_end: Mutex::new(end),
             watched: AtomicUsize::new(0),
             has_missing: AtomicBool::new(false),
             unfinished_bytes: AtomicU64::new(0),
@@ -145,7 +156,7 @@ impl ValueFolder {
             end: numbers.end,
             generation: 1,
         })?;
-        self.put_in_force(&file, 0);
+        self.put_new_in_force(&file, 0);
         self.debt_bytes.fetch_add(file.bytes, Relaxed);
         self.pay_debt(0);
         self.sync()?;
@@ -164,6 +175,33 @@ impl ValueFolder {
         self.flushes.fetch_add(1, Relaxed);
     }
 
+    /// Puts in force the copies that somebody has brought of files which the start has missed. False if there are none.
+    pub(crate) fn adopt_copies(&self) -> io::Result<bool> {
+        let files = self.files();
+        let gaps = Vec::from_iter(files.0.iter().filter(|file| file.name.is_missing()));
+        if gaps.is_empty() {
+            return Ok(false);
+        }
+        let (names, _) = names_in(&self.common.dir)?;
+        let mut has_adopted = false;
+        for gap in gaps {
+            let FileName { first, end, .. } = gap.name;
+            let copies = Vec::from_iter(names.iter().copied().filter(|it| first <= it.first && it.end <= end));
+            if copies.is_empty() {
+                continue;
+            }
+            let listed = Listing::of(copies, first..end)?.in_force;
+            let copies = Vec::from_iter(listed.into_iter().map(|name| found_file(name, &self.common)));
+            for copy in &copies {
+                self.common.bad_files.record(&copy.path, Verdict::Suspected);
+            }
+            self.put_in_force(&copies);
+            self.common.bad_files.forget(|path| path == gap.path);
+            has_adopted = true;
+        }
+        Ok(has_adopted)
+    }
+
     /// Puts a rewrite in the place of neighbouring files. Readers go on with those until they take the files anew.
     pub(crate) fn replace(
         &self,
@@ -171,12 +209,18 @@ impl ValueFolder {
         writer: ValueWriter<'_>,
         garbage_bytes: u64,
     ) -> io::Result<()> {
+        let files = self.files();
+        let is_in_force =
+            |file: &Arc<ValueFile>| files.file_of(file.name.first).is_some_and(|now| Arc::ptr_eq(now, file));
+        if !old.iter().all(is_in_force) {
+            return Err(io::Error::other("it has been replaced meanwhile"));
+        }
         let file = writer.finish(FileName {
             first: old[0].name.first,
             end: old[old.len() - 1].name.end,
             generation: old.iter().map(|file| file.name.generation).fold(0, u64::max) + 1,
         })?;
-        self.put_in_force(&file, garbage_bytes);
+        self.put_new_in_force(&file, garbage_bytes);
         lock(&self.retired).extend_from_slice(old);
         let old_bytes: u64 = old.iter().map(|file| file.bytes).sum();
         self.pay_debt(old_bytes.saturating_sub(file.bytes));
@@ -225,13 +269,18 @@ impl ValueFolder {
         File::open(&self.common.dir)?.sync_all()
     }
 
-    fn put_in_force(&self, file: &Arc<ValueFile>, garbage_bytes: u64) {
+    fn put_new_in_force(&self, file: &Arc<ValueFile>, garbage_bytes: u64) {
         file.garbage.store(garbage_bytes, Relaxed);
         file.measured_at.store(self.flushes.load(Relaxed), Relaxed);
+        self.put_in_force(std::slice::from_ref(file));
+    }
+
+    /// Puts neighbours in the place of the files that have their numbers.
+    fn put_in_force(&self, new: &[Arc<ValueFile>]) {
         let mut files = lock(&self.files);
-        let before = &files.0[..files.position_of(file.name.first)];
-        let after = &files.0[files.position_of(file.name.end)..];
-        *files = ValueSet(before.iter().chain([file]).chain(after).cloned().collect());
+        let before = &files.0[..files.position_of(new[0].name.first)];
+        let after = &files.0[files.position_of(new[new.len() - 1].name.end)..];
+        *files = ValueSet(before.iter().chain(new).chain(after).cloned().collect());
     }
 
     fn pay_debt(&self, freed_bytes: u64) {

@@ -104,6 +104,44 @@ fn nothing_is_cleaned_after_a_failed_change_of_the_tables() {
 }
 
 #[test]
+fn a_flush_that_fails_again_and_again_keeps_the_values_of_one_try() {
+    let (dir, tables) = with_value_files();
+    write(&tables, 0..20, 1);
+    std::fs::create_dir(dir.path().join("records/v2")).expect("made");
+    for _ in 0..5 {
+        let items = (0..20).map(|number| Ok((name(number), Some(stored(number, 2)))));
+        tables.flush(items).expect_err("a folder has the manifest's name");
+        tables.values.delete_retired(|| false).expect("deleted");
+    }
+    assert_eq!(tables.values.files().bytes() / 4_230, 40);
+    assert_eq!(tables.unfinished_bytes() / 4_230, 0);
+    assert_holds(&tables, 0..20, 1);
+}
+
+#[test]
+fn a_file_that_is_no_longer_in_force_is_not_rewritten() {
+    let (_dir, tables) = with_value_files();
+    (0..2).for_each(|file| write(&tables, 2 * file..2 * file + 2, 1));
+    let old = tables.values.files();
+    condemn_all(&tables);
+    assert_eq!(clean(&tables, Urgency::WhileWriting), 1);
+    assert!(tables.rewrite_values(&old.0[1..], |_writer| Ok(())).is_err());
+    assert_holds(&tables, 0..4, 1);
+}
+
+#[test]
+fn the_garbage_that_a_sampled_value_stands_for_is_not_lost_in_its_file() {
+    let (_dir, tables) = with_value_files();
+    tables.values.file_bytes.store(2_000, Relaxed);
+    write(&tables, (0..8_000).step_by(41), 1);
+    write(&tables, 8_000..8_600, 1);
+    let short = (0..8_000).map(|at| Ok((name(at), Some("short".into()))));
+    tables.flush(short).expect("flushed");
+    let dead_values = tables.values.files().garbage_bytes() / 4_230;
+    assert!((170..220).contains(&dead_values), "{dead_values} of 196");
+}
+
+#[test]
 fn a_look_up_that_fails_keeps_the_value() -> std::io::Result<()> {
     let (_dir, tables) = with_value_files();
     write(&tables, 0..20, 1);

@@ -88,6 +88,40 @@ fn a_file_that_a_start_misses_is_noticed_wherever_it_was_and_its_numbers_are_not
 }
 
 #[test]
+fn a_copy_of_a_file_that_the_start_has_missed_brings_back_its_values() -> io::Result<()> {
+    let (dir, tables) = with_value_files();
+    (0..3).for_each(|file| write(&tables, 2 * file..2 * file + 2, 1));
+    let files = paths(&tables);
+    let copy = std::fs::read(&files[1])?;
+    files[1..].iter().try_for_each(std::fs::remove_file)?;
+    let tables = reopened(&dir, tables);
+    let repairs = &mut ValueRepairs::default();
+    assert_eq!(repair(repairs, &tables), [2, 3, 4, 5]);
+    std::fs::write(&files[1], copy)?;
+    assert_eq!(repair(repairs, &tables), [4, 5]);
+    write(&tables, 4..6, 1);
+    assert!(repair(repairs, &tables).is_empty() && is_sound(&tables));
+    assert_holds(&reopened(&dir, tables), 0..6, 1);
+    Ok(())
+}
+
+#[test]
+fn the_newest_file_is_missed_also_if_the_end_mark_has_gone_with_it() -> io::Result<()> {
+    let (dir, tables) = with_value_files();
+    (0..2).for_each(|file| write(&tables, 2 * file..2 * file + 2, 1));
+    std::fs::remove_file(&paths(&tables)[1])?;
+    std::fs::remove_file(tables.values.common.dir.join("000000000004.end"))?;
+    let tables = reopened(&dir, tables);
+    write(&tables, 10..12, 1);
+    let repairs = &mut ValueRepairs::default();
+    assert_eq!(repair(repairs, &tables), [2, 3]);
+    write(&tables, 2..4, 1);
+    assert!(repair(repairs, &tables).is_empty() && is_sound(&tables));
+    assert_holds(&reopened(&dir, tables), (0..4).chain(10..12), 1);
+    Ok(())
+}
+
+#[test]
 fn a_cut_file_keeps_its_first_values_and_a_copy_brings_back_the_others() -> io::Result<()> {
     let (dir, tables) = with_value_files();
     write(&tables, 0..6, 1);
