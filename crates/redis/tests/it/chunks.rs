@@ -2,20 +2,27 @@
 
 use proptest::prelude::{ProptestConfig, any, proptest};
 use torc_redis::{Memory, Reply};
-use torc_txn::Release;
 use torc_txn::feed::Call;
+use torc_txn::{Done, Release};
 
-use crate::lines::{ask, pipeline, records_in, tell};
+use crate::lines::{ask, pipeline, records_in, tell, transaction};
 use crate::sizes::{counted, stored};
 
 fn written_bytes(memory: &mut Memory, commands: &str) -> usize {
-    let writes = memory.call(&pipeline(commands)).writes;
-    writes.iter().flat_map(|(_, record)| record).map(|it| it.len()).sum()
+    bytes_of(memory.call(&pipeline(commands)))
+}
+
+fn bytes_of(done: Done) -> usize {
+    done.writes
+        .iter()
+        .flat_map(|(_, record)| record)
+        .map(|it| it.len())
+        .sum()
 }
 
 fn with_a_megabyte() -> Memory {
     let mut memory = Memory::new(None);
-    ask(&mut memory, &format!("SET a {}", "x".repeat(1_000_000)));
+    ask(&mut memory, &format!("SET a {} EX 99", "x".repeat(1_000_000)));
     memory
 }
 
@@ -35,10 +42,29 @@ fn after_the_first_a_small_change_writes_and_reads_little() {
 }
 
 #[test]
+fn a_first_expiry_a_copy_and_a_loop_write_a_string_once() {
+    let mut memory = with_a_megabyte();
+    let rounds = "BITOP NOT b a; SETBIT b 7 1; EXPIRE b 9; ".repeat(5);
+    assert_eq!(
+        bytes_of(memory.call(&transaction(&(rounds + "PERSIST b")))) / 100_000,
+        10
+    );
+    ask(&mut memory, "EXPIRE b 9");
+    assert_eq!(records_in(&memory, b'E'), 0);
+    ask(&mut memory, "APPEND a y");
+    memory.call(&Call::Mark { kept_ms: 1_000 }.job());
+    assert!(
+        written_bytes(&mut memory, "COPY a c") < 2_100_000,
+        "in the head and in the feed"
+    );
+}
+
+#[test]
 fn the_previous_release_and_watchers_get_whole_strings() {
     let mut held = with_a_megabyte();
     held.context.set_release(Release::V0_4);
-    ask(&mut held, "APPEND a y; EXPIRE a 9");
+    ask(&mut held, "APPEND a y");
+    ask(&mut held, "EXPIRE a 9");
     assert_eq!(records_in(&held, b'E'), 0);
     for change in ["APPEND a y", "EXPIRE a 99999", "RENAME a b"] {
         let mut watched = with_a_megabyte();

@@ -52,7 +52,11 @@ impl Tx {
         match Head::decode(front) {
             Some(head) if !head.is_expired(time_ms) => Ok(Some(head)),
             // The deletion of an expired key needs the length of its record.
-            _ if front.len() == FRONT_BYTES && !self.is_coordinated() => Box::pin(self.head(key)).await,
+            _ if front.len() == FRONT_BYTES && !self.is_coordinated() => {
+                let name = Name::copy_from_slice(&self.state().root.head_name(key));
+                let record = Box::pin(self.get(&name)).await;
+                record.map_or(Ok(None), |record| self.meet(key, &record))
+            }
             _ => self.meet(key, front),
         }
     }
@@ -104,7 +108,7 @@ impl Tx {
         let revision = self.revision();
         let record = self.state().encode_head(head, revision, None);
         // A key may always shrink, even if it stays above its group's share.
-        if old.is_none_or(|old| old.body.len() < head.body.len()) {
+        if old.is_none_or(|old| old.value_bytes() < head.value_bytes()) {
             self.check_share(key, record.len())?;
         }
         self.write_head(key, old, head, record);

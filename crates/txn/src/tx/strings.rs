@@ -1,5 +1,5 @@
 //! Strings, of which a command reads and writes only what it touches. A string lies in its key's head until a command
-//! changes a part of a long one, or its expiry. It then moves into *chunks*, records under the head's id.
+//! changes a part of a long one, or renews its expiry. It then moves into *chunks*, records under the head's id.
 //!
 //! Watchers take a string from its head in the change feed. So while that is on, each change joins the chunks again.
 
@@ -99,10 +99,14 @@ impl Tx {
         Ok(Head { id: None, body, ..head })
     }
 
-    /// [`Self::put_head`] for a head whose value has not changed. A long string moves into chunks.
+    /// [`Self::put_head`] for a head whose value has not changed. A long string whose expiry is renewed moves into
+    /// chunks. Most strings get one expiry and no other, and are read faster as one record.
     pub async fn put_retimed(&self, key: &[u8], mut head: Head) -> Result<()> {
-        if head.kind == Kind::String && head.body.len() > WHOLE_BYTES_MAX && self.may_chunk() {
-            self.move_into_chunks(key, &mut head);
+        if head.kind == Kind::String && self.is_worth_chunks(key, &head.body) && head.expiry.is_some() {
+            let old = self.head(key).await?;
+            if old.is_some_and(|old| old.expiry.is_some()) {
+                self.move_into_chunks(key, &mut head);
+            }
         }
         self.put_head(key, &head).await
     }
@@ -120,6 +124,15 @@ impl Tx {
             self.state().discard(head.id);
         }
         Ok(())
+    }
+
+    /// If the job has written the key already, chunks would be written on top of that, perhaps again and again.
+    fn is_worth_chunks(&self, key: &[u8], string: &[u8]) -> bool {
+        let is_written = || {
+            let state = self.state();
+            state.write_set.writes.get(&state.root.head_name(key)).is_some()
+        };
+        string.len() > WHOLE_BYTES_MAX && self.may_chunk() && !is_written()
     }
 
     fn move_into_chunks(&self, key: &[u8], head: &mut Head) {
@@ -218,7 +231,7 @@ impl<'a> StringEditor<'a> {
         if let Some(whole) = self.whole {
             head.id = None;
             head.body = whole.into();
-            if self.length > WHOLE_BYTES_MAX && tx.may_chunk() {
+            if tx.is_worth_chunks(key, &head.body) {
                 tx.move_into_chunks(key, &mut head);
             }
         } else if let Some(id) = head.id {

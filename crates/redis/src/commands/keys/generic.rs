@@ -123,7 +123,8 @@ async fn copy(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
 }
 
 /// Copies the records of a key's value, and returns the head (main record) that the key `key` needs for the copy.
-async fn duplicate(tx: &Tx, source: &Bytes, mut head: Head, key: &Bytes) -> Result<Head> {
+async fn duplicate(tx: &Tx, source: &Bytes, head: Head, key: &Bytes) -> Result<Head> {
+    let mut head = tx.joined(head).await?;
     if let Some(expiry) = &mut head.expiry {
         expiry.at_ms = expiry.at_ms.saturating_add(tx.time_slack_ms());
     }
