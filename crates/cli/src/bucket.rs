@@ -51,7 +51,7 @@ pub enum BucketCommand {
 /// A bucket's settings, named as over HTTP. The node validates them.
 #[derive(Debug, Args)]
 pub struct Settings {
-    /// The bucket's name: 1 to 64 of a-z, 0-9, _ and -
+    /// The bucket's name: 1 to 64 of a-z, 0-9, _ and -. For the quotas of a table, ddb.TABLE
     pub name: String,
     /// Copies of each record [new buckets: 3]
     #[arg(long, value_parser = clap::value_parser!(u8).range(1..=i64::from(REPLICAS_MAX)))]

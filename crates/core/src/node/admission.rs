@@ -52,15 +52,18 @@ impl Node {
     /// Hands a request back if it may begin now; keeps it if it has to wait.
     #[inline(always)]
     pub(super) fn admit(&mut self, request: Request) -> Option<Request> {
-        if super::bulk::is_bulk(&request.command) {
-            self.queue_bulk(request);
-            return None;
-        }
-        self.site.stats.requests += 1;
+        let is_bulk = super::bulk::is_bulk(&request.command);
+        self.site.stats.requests += u64::from(!is_bulk);
+        // Any client can ask for the lowest urgency, but only imports and restores are exempt from quotas.
         if self.quotas.are_set()
+            && !(is_bulk && matches!(request.command, Command::Import(_) | Command::Call(_)))
             && let Err(cause) = self.quotas.admit(&request.command, self.site.now.time)
         {
             self.reply(request.id, Outcome::Failed(Failure::refused(cause)));
+            return None;
+        }
+        if is_bulk {
+            self.queue_bulk(request);
             return None;
         }
         // Calls to consistent buckets bypass admission control: they have bounds of their own.

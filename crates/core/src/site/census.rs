@@ -16,7 +16,7 @@ use crate::base::map::FastMap;
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::{Hlc, Now, Time, Wall};
 use crate::model::bucket::{StorageClass, Stored};
-use crate::model::causality::{Payload, Record};
+use crate::model::causality::{Payload, Record, codec};
 use crate::model::key::{RecordKey, after_prefix};
 use crate::model::keyspace::listed::listed_as;
 use crate::model::storage::{Direction, Range, ScanPage, StoreOp};
@@ -233,6 +233,8 @@ impl Census {
             }
             Some(next) => {
                 reading.next = next;
+                // All ranges are read in turn, and each would keep the buffer of its last page.
+                reading.head = reading.head.as_deref().and_then(without_values).map(Arc::new);
                 count.reading = Some(reading);
                 return self.line.push_back(place);
             }
@@ -296,6 +298,10 @@ impl Reading {
     }
 }
 
+fn without_values(record: &Record) -> Option<Record> {
+    codec::read_without_values(&codec::encode(record)).ok()
+}
+
 /// What a record holds, if it shows without its head.
 #[inline(always)]
 fn shown_by(key: &RecordKey, record: &Record, cleared_at: Hlc, wall: Wall) -> Stored {
@@ -343,5 +349,39 @@ fn expiry_of(record: &Record) -> Option<Wall> {
             .iter()
             .filter_map(|(_, version)| version.expires_at)
             .min(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::base::id::PartitionId;
+
+    #[test]
+    fn a_range_that_waits_for_its_next_page_keeps_no_value() {
+        let now = Now {
+            time: Time(0),
+            wall: Wall(1),
+        };
+        let range = CountedRange {
+            hashes: 0..=u64::MAX,
+            class: StorageClass::Disk,
+            rest_ms: 1,
+            version: None,
+        };
+        let mut census = Census::default();
+        census.follow([((PartitionId(0), BucketId(2)), range)].into(), now);
+        census.on_asked(Token(1));
+        let buffer = Bytes::from(vec![7; 5_000]);
+        let page = ScanPage {
+            records: vec![(
+                RecordKey::new(BucketId(2), 1, b"k", b""),
+                Record::plain(buffer.clone()).into(),
+            )],
+            next: Some("next".into()),
+            ..ScanPage::default()
+        };
+        census.on_page(Some(page), |_| Hlc::default(), now);
+        assert!(census.next_page().is_some() && buffer.is_unique());
     }
 }

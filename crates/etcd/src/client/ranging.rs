@@ -89,8 +89,9 @@ impl Ranging {
         } else {
             &[]
         };
+        let job = Kind::Scan.job(Access::Read, first_key, &scan.encode_to_vec());
         Call {
-            job: Kind::Scan.job(Access::Read, first_key, &scan.encode_to_vec()),
+            job: job.counting(self.revision.is_none().into()),
             is_serializable: self.is_at_any_replica(),
         }
     }

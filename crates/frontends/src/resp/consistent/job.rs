@@ -118,10 +118,15 @@ impl JobRun {
             None
         };
         let left_ms = u64::from(TIMEOUT_MS_REDIS).saturating_sub(came_at.map_or(0, |at| now.0.saturating_sub(at.0)));
+        let mut job = self.early.unanswered(&self.job);
+        if self.since.is_some() {
+            // The first attempt has counted all commands.
+            job = job.counting(0);
+        }
         let waited_ms = now.0.saturating_sub(self.since.get_or_insert(now).0);
         Call {
             bucket: self.bucket,
-            job: self.early.unanswered(&self.job),
+            job,
             wait_ms: if self.may_wait() {
                 self.wait_ms.saturating_sub(waited_ms)
             } else {

@@ -125,6 +125,10 @@ fn a_full_available_bucket_refuses_at_every_node_until_it_is_emptied() {
     }
     let refused = cluster[1].ask("PUT", "/v1/kv/redis/k", &[], b"v").expect(507);
     assert!(refused.text().contains("bytes_max of 200000"), "{}", refused.text());
+    let batch = br#"{"operations":[{"op":"put","bucket":"redis","key":"k","value":"dg=="}]}"#;
+    cluster[1]
+        .ask("POST", "/v1/batch", &[("Priority", "u=7")], batch)
+        .expect(507);
     assert_eq!(cluster[1].database(1).call("SET k v"), Reply::ok());
     assert_eq!(client.call("DEL h"), Reply::Integer(1));
     near.go(&cluster[1]);
@@ -220,6 +224,30 @@ fn too_many_requests_get_the_error_on_which_each_protocol_backs_off() {
         Reply::Integer(applied as i64 + 1),
         "a refusal is not applied"
     );
+}
+
+#[test]
+#[ignore = "takes seconds: cargo xtask ci tests"]
+fn a_request_that_the_node_runs_in_several_jobs_counts_once() {
+    let cluster = etcd::of_nodes(1);
+    let node = &cluster[0];
+    let long = "x".repeat(1_000_000);
+    let mut gateway = Gateway::at(node, "k8s");
+    (0..24).for_each(|key| _ = gateway.put(&key.to_string(), &long));
+    node.database(1).insist(&[b"SET", b"k", long.as_bytes()]);
+    for bucket in ["strong", "k8s"] {
+        run(&cluster, &format!("bucket set {bucket} --requests-max 1"));
+    }
+    std::thread::sleep(Duration::from_millis(1_500));
+    // A filtered range is answered in one piece.
+    let mut filtered = all_at(0);
+    filtered["min_mod_revision"] = 1.into();
+    assert_eq!(gateway.post("kv/range", &filtered).1["count"], "24");
+    let mut client = node.database(1);
+    ["MULTI", "GET k", "GET k", "GET k"]
+        .iter()
+        .for_each(|command| drop(client.call(command)));
+    assert!(matches!(client.call("EXEC"), Reply::Array(values) if values.len() == 3));
 }
 
 #[test]
