@@ -295,8 +295,10 @@ impl Bucket {
             failure.reworded(|_| format!("there is no bucket {}; `torc bucket create` makes it", quoted(name)))
         })?;
         if settings.api == Some(BucketApi::Etcd) {
-            let text =
-                format!("bucket '{name}' serves etcd's API, and takes only a copy of an etcd: --from etcd://HOST");
+            let text = format!(
+                "bucket '{name}' serves etcd's API, and this is no snapshot of etcd; give it a file of `etcdctl \
+                 snapshot save`, or --from etcd://HOST"
+            );
             return Err(Failure::local("wrong_mode", text));
         }
         let is_consistent = settings.mode == BucketMode::Consistent;

@@ -7,7 +7,7 @@ use torc_txn::{Range, SweepProgress, SweepResult, Tx};
 
 use crate::commands::writes::Existing;
 use crate::job::{DeleteStep, Deleted};
-use crate::protocol::error::{Error, Result};
+use crate::protocol::error::{Code, Error, Result};
 use crate::protocol::keys::KeyRange;
 use crate::storage::history::History;
 use crate::storage::names::{self, Position};
@@ -18,6 +18,11 @@ const STEP_BYTES: usize = 4 << 20;
 const STEP_WORK: usize = 100_000;
 /// The sweep's steps are shorter, since it shares them with other tasks.
 const SWEEP_KEYS: u32 = 1_000;
+/// No history is compacted before the last step, so the steps could use up the disk's reserve and never end.
+const NO_ROOM_TO_DELETE: Error = Error::fixed(
+    Code::ResourceExhausted,
+    "the disks are too full to delete so many keys at once; delete ranges of about 1,000 keys, one after the other",
+);
 
 pub(crate) async fn run(history: &mut History<'_>, request: &DeleteStep) -> Result<Deleted> {
     let deletion = match (under_way(history).await?, request.revision) {
@@ -29,7 +34,11 @@ pub(crate) async fn run(history: &mut History<'_>, request: &DeleteStep) -> Resu
         (Some(deletion), revision) if deletion.next.revision == revision => deletion,
         (_, revision) => return outcome(history, revision).await,
     };
-    step(history, deletion, request.keys_max).await
+    let deleted = step(history, deletion, request.keys_max).await?;
+    if request.revision == 0 && !deleted.is_whole && history.tx.context().must_free_space() {
+        return Err(NO_ROOM_TO_DELETE);
+    }
+    Ok(deleted)
 }
 
 pub(crate) async fn sweep(tx: &Tx) -> SweepResult {

@@ -42,6 +42,18 @@ fn more_keys_than_a_job_may_write_go_in_one_revision() {
 }
 
 #[test]
+fn a_full_disk_begins_no_deletion_of_several_steps() {
+    let mut bucket = InMemory::default();
+    bucket.fill(&"k".repeat(1_000), 3_000, "");
+    bucket.put("other", "1");
+    bucket.0.context.is_full = true;
+    let refused = bucket.delete_prefix("k").unwrap_err();
+    assert!(refused.to_string().contains("too full"), "{refused}");
+    assert_eq!(bucket.delete_prefix("other").unwrap().deleted, 1);
+    assert_eq!(bucket.count(), 3_000);
+}
+
+#[test]
 fn until_the_last_step_reads_see_all_keys_and_writes_wait() {
     let mut bucket = InMemory::default();
     bucket.fill("k", 4, "v");

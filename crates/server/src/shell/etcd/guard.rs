@@ -16,7 +16,7 @@ use torc_etcd::protocol::methods::Method;
 use torc_etcd::{Code, Error, Result};
 
 use super::connection::Connection;
-use crate::shell::security::audit::Refusal;
+use crate::shell::security::audit::{self, Refusal};
 
 /// The requests that a client may have under way before it has shown a key.
 const KEYLESS_REQUESTS_MAX: usize = 16;
@@ -56,6 +56,15 @@ impl Guard {
 
     pub fn may_write(&self) -> Result<()> {
         self.check(Need::Write(&self.connection.bucket))
+    }
+
+    /// Writes a call that was allowed to the audit log.
+    pub fn audit_use(&self) -> Result<()> {
+        let Connection { shard, client, .. } = &*self.connection;
+        if shard.shared.security.is_secured() {
+            audit::write(&self.identify()?, client.address(), &self.action(), "allowed");
+        }
+        Ok(())
     }
 
     /// The refusal is in the audit log, with its cause: etcd's clients know only its fixed texts.

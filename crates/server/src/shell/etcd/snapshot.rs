@@ -1,15 +1,18 @@
 //! Answers `Snapshot`. The bucket is read into a spool in the node's directory first, so a slow client can't be
 //! overtaken by a compaction. A thread of its own then writes the [file](torc_etcd::snapshot) as the client reads it.
 
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, BufWriter, Write};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::stream::try_unfold;
 use prost::Message;
-use tokio::sync::{Mutex, mpsc};
+use tokio::sync::{Mutex, OwnedMutexGuard, mpsc};
 use tokio::task::spawn_blocking;
+use torc_core::base::id::BucketId;
 use torc_etcd::client::{Call, Dump};
 use torc_etcd::protocol::messages::cluster::SnapshotResponse;
 use torc_etcd::snapshot::Writer;
@@ -23,8 +26,10 @@ use super::responses::Answer;
 /// The bytes of the file in one response. gRPC's clients take 4 MiB by default.
 const BLOB_BYTES: usize = 256 << 10;
 
-/// A node makes one snapshot at a time, since each takes as much disk as its bucket's keys and values.
-static TURN: Mutex<()> = Mutex::const_new(());
+/// A node has one spool of a bucket at a time, since each takes as much disk as the bucket's keys and values.
+static TURNS: Mutex<BTreeMap<BucketId, Arc<Mutex<()>>>> = Mutex::const_new(BTreeMap::new());
+/// A node fills one spool at a time, so that each finds the free space that the others have left.
+static SPOOLING: Mutex<()> = Mutex::const_new(());
 
 /// Cuts the file into responses.
 struct Blobs {
@@ -33,7 +38,8 @@ struct Blobs {
 }
 
 pub async fn answer(bucket: Bucket, guard: Guard, held: Held) -> Result<Answer> {
-    let turn = TURN.lock().await;
+    guard.audit_use()?;
+    let turn = turn_of(bucket.id).await;
     let (writer, revision) = spool(&bucket, &held).await?;
     let (sender, blobs) = mpsc::channel(2);
     let written = spawn_blocking(move || {
@@ -62,8 +68,17 @@ pub async fn answer(bucket: Bucket, guard: Guard, held: Held) -> Result<Answer> 
     Ok(Answer::Stream(responses.boxed_local()))
 }
 
+async fn turn_of(bucket: BucketId) -> OwnedMutexGuard<()> {
+    let mut turns = TURNS.lock().await;
+    turns.retain(|_, turn| Arc::strong_count(turn) > 1);
+    let turn = Arc::clone(turns.entry(bucket).or_default());
+    drop(turns);
+    turn.lock_owned().await
+}
+
 /// Reads the bucket. Returns it with its revision.
 async fn spool(bucket: &Bucket, held: &Held) -> Result<(Writer<File>, i64)> {
+    let _alone = SPOOLING.lock().await;
     let dir = bucket.shard.shared.config.dir.clone();
     let (file, free) = on_disk(move || {
         let file = tempfile::tempfile_in(dir)?;

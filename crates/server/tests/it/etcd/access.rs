@@ -47,6 +47,10 @@ fn a_password_is_a_users_key_and_its_grants_hold_until_they_are_revoked() {
     }
     assert_eq!(reader.pairs(0), "a=1");
 
+    logged_in(&cluster, "reader", &readers).snapshot();
+    let is_audited = || cluster[0].log().contains("etcd Snapshot in k8s");
+    crate::harness::eventually("it is logged", std::time::Duration::from_secs(30), is_audited);
+
     let mut watcher = reader.watch(revision);
     assert_eq!(watcher.events(1), "a=1");
     assert!(cluster[0].ask("DELETE", "/v1/users/reader", &[], b"").status < 300);

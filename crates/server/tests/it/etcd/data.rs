@@ -77,6 +77,21 @@ fn a_load_copies_keys_with_their_revisions_and_leases() {
 }
 
 #[test]
+#[ignore = "takes seconds: cargo xtask ci tests"]
+fn a_snapshot_that_is_not_read_holds_up_none_of_another_bucket() {
+    let cluster = of_nodes(1);
+    cluster.make_bucket("copy", ETCD);
+    let mut client = Gateway::at(&cluster[0], "k8s");
+    (0..24).for_each(|key| _ = client.put(&key.to_string(), &"x".repeat(1_000_000)));
+    let mut stalled = client.snapshot();
+    let mut other = Gateway::at(&cluster[0], "copy");
+    other.put("a", "1");
+    other.snapshot();
+    // The node would have made way by cutting the first client off.
+    (0..80).for_each(|_| assert!(stalled.next()["result"]["blob"].is_string()));
+}
+
+#[test]
 fn an_export_has_a_snapshot_of_each_etcd_bucket_which_an_import_or_a_load_takes() {
     let cluster = of_nodes(1);
     let mut client = Gateway::at(&cluster[0], "k8s");

@@ -140,6 +140,16 @@ impl Gateway {
         Vec::from_iter(self.kvs(revision).iter().map(pair)).join(" ")
     }
 
+    /// Begins a snapshot, and takes its first response.
+    pub fn snapshot(mut self) -> Watcher {
+        let headers = Vec::from_iter(self.token.as_deref().map(|token| ("authorization", token)));
+        let answer = self.http.send("POST", "/v3/maintenance/snapshot", &headers, b"{}");
+        answer.expect("an answer").expect(200);
+        let mut responses = Watcher(self.http);
+        assert!(responses.next()["result"]["blob"].is_string());
+        responses
+    }
+
     /// Watches all keys from a revision on. The response that confirms the watch is taken.
     pub fn watch(mut self, start_revision: i64) -> Watcher {
         let create = json!({"key": encoded("\0"), "range_end": encoded("\0"), "start_revision": start_revision});
