@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use torc_core::base::random::Random;
 use torc_core::base::time::Wall;
 
 use crate::harness::{Cluster, Node, Settings, eventually, quick_disk};
@@ -42,7 +43,9 @@ fn a_pass_ends_within_its_period_beside_a_client_and_after_a_crash() {
         ..Settings::default()
     });
     let mut client = cluster[0].resp();
-    let value = vec![7; VALUE_BYTES];
+    // The scrub reads values as they are stored, so these must not compress.
+    let mut random = Random::new(1);
+    let value = Vec::from_iter((0..VALUE_BYTES).map(|_| random.next_u64() as u8));
     for key in 0..STORED_BYTES / VALUE_BYTES {
         client.insist(&[b"SET", key.to_string().as_bytes(), &value]);
     }

@@ -98,11 +98,6 @@ impl ValueFolder {
         // The mark sorts last, so an interrupted copy of the folder lacks it together with the newest files.
         let least_end = marked_end.unwrap_or(listed_end.map_or(0, |end| end + UNMARKED_NUMBERS));
         let end = least_end.max(listed_end.unwrap_or(0));
-        match marked_end {
-            None => drop(File::create(dir.join(end_mark(end)))?),
-            Some(marked) if marked < end => std::fs::rename(dir.join(end_mark(marked)), dir.join(end_mark(end)))?,
-            Some(_) => {}
-        }
         let listing = Listing::of(names, 0..end)?;
         let common = Arc::new(Common::new(dir.to_owned(), cache_bytes, open_files_max, errors));
         let files = Vec::from_iter(listing.in_force.into_iter().map(|name| found_file(name, &common)));
@@ -129,8 +124,15 @@ impl ValueFolder {
             unfinished_bytes: AtomicU64::new(0),
             common,
         };
-        // A kill may have come between a file's rename and this sync.
+        // A kill may have come between a file's rename and this sync. The mark must not become durable before the file.
         folder.sync()?;
+        if marked_end != Some(end) {
+            match marked_end {
+                Some(marked) => std::fs::rename(dir.join(end_mark(marked)), dir.join(end_mark(end)))?,
+                None => drop(File::create(dir.join(end_mark(end)))?),
+            }
+            folder.sync()?;
+        }
         sync_parent(dir)?;
         folder.delete_retired(|| false)?;
         Ok(folder)

@@ -163,7 +163,8 @@ fn the_power_may_fail_after_any_call() {
 fn upgraded() -> Recording {
     let run = Recording::with_upgrade_at(2 * ROUND, SHORT + ROUND);
     assert!(!removals(&run, Kind::BlobFile).is_empty(), "a conversion");
-    let value_files = run.find(|call| call.is_creation() && kind_of(call) == Kind::ValueFile);
+    let has_values = |call: &Call| kind_of(call) == Kind::ValueFile && !call.path.ends_with(".end");
+    let value_files = run.find(|call| call.is_creation() && has_values(call));
     let writers = value_files.iter().map(|at| run.calls[*at].thread).unique();
     assert_eq!(
         writers.count(),
