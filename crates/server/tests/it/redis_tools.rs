@@ -151,14 +151,9 @@ fn keys_move_between_databases_and_servers_and_databases_swap() {
 #[ignore = "slow: cargo xtask ci slow-tests"]
 fn a_cache_keeps_to_its_size_while_each_node_dies() {
     let mut cluster = Cluster::of_three();
-    let refused = cluster[0].ask("PUT", "/v1/buckets/redis", &[], br#"{"bytes_max":100000}"#);
-    assert_eq!(refused.status, 400);
-    let set = cluster[0].ask(
-        "PUT",
-        "/v1/buckets/strong",
-        &[],
-        br#"{"bytes_max":100000,"eviction":"allkeys-lru"}"#,
-    );
+    let cache = br#"{"bytes_max":100000,"eviction":"allkeys-lru"}"#;
+    assert_eq!(cluster[0].ask("PUT", "/v1/buckets/redis", &[], cache).status, 400);
+    let set = cluster[0].ask("PUT", "/v1/buckets/strong", &[], cache);
     assert_eq!(
         (set.status, &cluster[1].json("/v1/buckets/strong")["eviction"]),
         (200, &"allkeys-lru".into())

@@ -8,7 +8,7 @@ use std::io;
 use std::sync::atomic::Ordering::Relaxed;
 
 use lsm_tree::AbstractTree;
-use lsm_tree::compaction::{Choice, CompactionStrategy, Leveled};
+use lsm_tree::compaction::{Choice, CompactionStrategy, Leveled, MoveDown};
 
 use crate::tables::tree::Tree;
 use crate::tables::trees::Tables;
@@ -48,10 +48,24 @@ impl Tree {
         version.iter_levels().map(|level| level.size()).sum::<u64>() <= WHOLE_TABLES_MAX * self.full_table_bytes()
     }
 
+    /// Runs an ordinary merge, if one is due.
+    pub(super) fn merge_due(&self) -> io::Result<bool> {
+        Ok(self.close_gap()? || merge(self, self.leveled())?)
+    }
+
+    /// Moves a level down if the next one is empty, as merges of ranges may leave it. That writes no table. The leveled
+    /// strategy would do the same once the level is full, but fails a debug assertion on an empty one.
+    fn close_gap(&self) -> io::Result<bool> {
+        let version = self.read().tree.current_version();
+        let are_empty = Vec::from_iter(version.iter_levels().map(|level| level.is_empty()));
+        let above_gap = (1..are_empty.len() - 1).rfind(|level| !are_empty[*level] && are_empty[level + 1]);
+        above_gap.map_or(Ok(false), |level| merge(self, MoveDown(level as u8, level as u8 + 1)))
+    }
+
     /// The strategy of ordinary merges. The levels grow by equal factors up to the size that the last one has now, as
     /// with RocksDB's dynamic level sizes. With fixed sizes the level above the last may be as large as the last, and
     /// half of the tree garbage.
-    pub(crate) fn leveled(&self) -> Leveled {
+    fn leveled(&self) -> Leveled {
         let version = self.read().tree.current_version();
         let sizes = Vec::from_iter(version.iter_levels().skip(1).map(|level| level.size()));
         let table_bytes = self.table_bytes();
@@ -71,12 +85,14 @@ impl Tables {
     /// merge was cancelled because commits wait.
     pub(crate) fn compact_range(&self, space: u64) -> io::Result<bool> {
         let tree = &self.records;
+        if self.is_damaged() {
+            return Ok(false);
+        } else if tree.close_gap()? {
+            return Ok(true);
+        }
         let Some(strategy) = next_range(tree, space) else {
             return Ok(false);
         };
-        if self.is_damaged() {
-            return Ok(false);
-        }
         tree.control.may_wait.store(true, Relaxed);
         let merged = merge(tree, strategy);
         tree.control.may_wait.store(false, Relaxed);

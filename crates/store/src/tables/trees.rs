@@ -23,7 +23,7 @@ use crate::tables::entries::{Depth, Entries, Found};
 use crate::tables::error::{guard, guarded, to_open_error, to_store_error};
 use crate::tables::held_files::spare_files;
 use crate::tables::tree::{self, BLOCK_BYTES, RUNS_MAX, Tree};
-use crate::tables::writes::{Item, flush, merge, without_needless_tombstones};
+use crate::tables::writes::{Item, flush, without_needless_tombstones};
 use crate::values::folder::ValueFolder;
 
 /// The most files that a store has open: those cached for later reads, the WAL, and those in use by flushes, merges and
@@ -282,9 +282,9 @@ impl Tables {
     /// calls this.
     pub(crate) fn merge(&self) -> io::Result<bool> {
         // Facts come first, since merges of records may be due without end.
-        let facts = merge(&self.facts, self.facts.leveled());
+        let facts = self.facts.merge_due();
         if !self.is_damaged.load(Relaxed) {
-            let records = merge(&self.records, self.records.leveled());
+            let records = self.records.merge_due();
             self.merges_fail.store(records.is_err(), Relaxed);
             // A failed merge of facts must not hold up those of records.
             if records? {

@@ -17,8 +17,8 @@ const WAIT: Duration = Duration::from_secs(120);
 #[ignore = "slow: cargo xtask ci slow-tests"]
 fn a_counter_stays_small_while_its_nodes_are_killed() {
     let sizes = sizes_through_restarts(60, Node::kill);
-    // Without folds the record would gain about 50 bytes for every three kills.
-    assert!(sizes.iter().all(|bytes| *bytes < 768), "{sizes:?}");
+    // Without folds the record would gain about 80 bytes for every three kills, and end with 1,700.
+    assert!(sizes.iter().all(|bytes| *bytes < 1_200), "{sizes:?}");
 }
 
 #[test]

@@ -110,7 +110,7 @@ fn a_site_without_copies_backs_up_those_of_another() {
     eventually("the rest has a leader", WAIT, || {
         cluster[0].json("/v1/status")["group"]["has_majority"] == true
     });
-    assert!(run(&cluster, "backup now").contains("it has m as one data centre held them"));
+    assert!(run(&cluster, "--json backup now").contains("it has m as one data centre held them"));
 }
 
 #[test]
