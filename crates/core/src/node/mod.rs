@@ -305,6 +305,7 @@ impl Node {
 
     /// Gives the step's effects to the driver.
     fn hand_out(&mut self, out: &mut Outbox) {
+        self.site.memory_budget.end_step();
         std::mem::swap(out, &mut self.site.out);
     }
 

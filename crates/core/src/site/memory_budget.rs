@@ -21,6 +21,8 @@ pub struct MemoryBudget {
     pub is_spent: bool,
     bytes_max: usize,
     taken: Rc<Cell<usize>>,
+    /// The long outcomes of the present step. Their reads are over, but the driver counts them only after the step.
+    answered: usize,
     waiting: Rc<RefCell<BTreeSet<WaitingRead>>>,
     /// A reservation or a queue position was released.
     has_more: Rc<Cell<bool>>,
@@ -33,6 +35,7 @@ impl Default for MemoryBudget {
             is_spent: false,
             bytes_max: usize::MAX,
             taken: Rc::default(),
+            answered: 0,
             waiting: Rc::default(),
             has_more: Rc::default(),
         }
@@ -43,6 +46,21 @@ impl MemoryBudget {
     /// Changes the budget. Existing reservations stay.
     pub fn set_bytes_max(&mut self, bytes_max: usize) {
         self.bytes_max = bytes_max;
+    }
+
+    /// Counts an outcome of so many bytes until the step ends.
+    #[inline]
+    pub(crate) fn on_outcome(&mut self, bytes: usize) {
+        if bytes > self.short_bytes_max {
+            self.answered = self.answered.saturating_add(bytes);
+        }
+    }
+
+    #[inline]
+    pub(crate) fn end_step(&mut self) {
+        if std::mem::take(&mut self.answered) > 0 {
+            self.has_more.set(true);
+        }
     }
 
     /// The bytes reserved.
@@ -96,7 +114,7 @@ impl MemoryBudget {
     /// An unused budget admits any size, or a very long value could never be read. The exception is when unread answers
     /// have exhausted it: read after read would add to them.
     fn has(&self, bytes: usize) -> bool {
-        let taken = self.taken.get();
+        let taken = self.taken.get().saturating_add(self.answered);
         (taken == 0 && !self.is_spent) || taken.saturating_add(bytes) <= self.bytes_max
     }
 }
@@ -172,6 +190,17 @@ mod tests {
         let share = budget.take_if_first(&second, 50);
         drop(second);
         assert!(share.is_some() && budget.take_if_first(&third, 50).is_some());
+    }
+
+    /// Otherwise each read of a burst would use the memory that the one before it has just passed to its client.
+    #[test]
+    fn a_long_outcome_keeps_its_memory_until_the_step_ends() {
+        let mut budget = MemoryBudget::default();
+        budget.set_bytes_max(3 << 20);
+        budget.on_outcome(2 << 20);
+        assert!(budget.take(2 << 20).is_none());
+        budget.end_step();
+        assert!(budget.take(2 << 20).is_some());
     }
 
     #[test]

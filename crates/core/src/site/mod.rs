@@ -549,6 +549,9 @@ impl Site {
 
     /// Ends an operation with its outcome.
     pub fn finish(&mut self, origin: Origin, outcome: Outcome) {
+        if matches!(origin, Origin::Client(_)) {
+            self.memory_budget.on_outcome(outcome.found_bytes());
+        }
         self.local.push_back(Local::Finished(origin, outcome));
     }
 

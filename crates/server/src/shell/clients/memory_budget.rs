@@ -153,6 +153,13 @@ impl MemoryShare {
         OWN_BYTES + max.saturating_sub(of_others).max(if_light).max(self.granted.get())
     }
 
+    /// Like [`Self::may_hold`], for the reads of all connections together, which get no overdraft.
+    pub fn may_reserve(&self) -> usize {
+        let budget = &self.clients.memory_budget;
+        let of_others = budget.taken().saturating_sub(self.taken.get());
+        OWN_BYTES + budget.max().saturating_sub(of_others)
+    }
+
     /// Sets how many bytes the connection holds in all.
     pub fn holds(&self, bytes: usize) {
         let due = bytes.saturating_sub(OWN_BYTES).next_multiple_of(STEP_BYTES);

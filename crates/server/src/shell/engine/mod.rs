@@ -171,7 +171,7 @@ impl Engine {
     }
 
     fn update_memory_budget(&mut self) {
-        let bytes = self.share.may_hold();
+        let bytes = self.share.may_reserve();
         self.node.set_read_budget(bytes);
         self.node.set_memory_spent(bytes <= OWN_BYTES);
     }
