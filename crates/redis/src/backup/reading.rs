@@ -96,7 +96,9 @@ pub(crate) async fn read_batch(tx: &Tx, key: &Bytes, head: &Head, from: PiecePos
         entries.push(all.member_at(0).await?);
     }
     // Small hashes and sets list their members in the order of insertion.
-    entries.sort_by_key(|entry| entry.score);
+    if all.kind != Kind::List {
+        entries.sort_by_key(|entry| entry.score);
+    }
     let mut elements = Vec::with_capacity(entries.len());
     for entry in entries {
         let name = all.parts.hold(&entry.key).await?;

@@ -31,7 +31,8 @@ pub(crate) enum Text<B = Bytes> {
 pub(crate) struct Entry<B = Bytes> {
     /// The number by which a searchable tree is sorted first, such as a score or the hash of a member.
     pub order: u64,
-    /// The member's score or, in a hash or a set, its position in the order of insertion. No tree is sorted by it.
+    /// The member's score or, in a hash or a set, its position in the order of insertion. In a list, it is the
+    /// fingerprint of a long element. No tree is sorted by it.
     pub score: u64,
     pub key: Text<B>,
     pub value: Text<B>,

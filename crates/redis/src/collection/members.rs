@@ -3,14 +3,12 @@
 //! They lie in the B+tree `members`, sorted by hash; a *rank* is a position in it. A *trim* removes a large range of a
 //! sorted set at once, and leaves the entries in `members` for a background sweep to delete.
 
-use std::collections::BTreeMap;
-
 use bytes::Bytes;
 use siphasher::sip::SipHasher13;
 use torc_txn::Kind;
 use torc_txn::mutants::{Mutant, active};
 
-use crate::collection::{Collection, Entry, Side};
+use crate::collection::{Collection, Entry, Side, Text};
 use crate::limits::{FIELD_BYTES_MAX, ORDERED_MEMBERS_MAX};
 use crate::protocol::error::{Error, Result};
 use crate::protocol::number;
@@ -134,31 +132,29 @@ impl Collection<'_> {
     }
 
     /// The ranks of all members, for [`Collection::member_at`]. A small collection has the order that Redis's clients
-    /// are used to: a sorted set by score, a set of integers by value, any other by insertion.
+    /// are used to: a sorted set by score, a set of integers by value, a hash or another set by insertion.
     pub(crate) async fn listing(&mut self) -> Result<Box<dyn Iterator<Item = u64>>> {
         let length = self.len();
         if length > ORDERED_MEMBERS_MAX {
             return Ok(Box::new(0..length));
         }
-        let mut by_insertion = BTreeMap::new();
+        let mut entries = Vec::with_capacity(length as usize);
         for rank in 0..length {
             let entry = self.member_at(rank).await?;
             let key = if self.kind == Kind::Hash {
-                &[]
+                Text::default()
             } else {
-                entry.key.inline()
+                entry.key
             };
-            by_insertion.insert((entry.score, key.to_vec(), rank), rank);
+            entries.push((entry.score, key, rank));
         }
-        if self.kind == Kind::Set {
-            let integers = by_insertion
-                .keys()
-                .map(|(_, key, rank)| Some((number::integer(key)?, *rank)));
-            if let Some(by_value) = integers.collect::<Option<BTreeMap<i64, u64>>>() {
-                return Ok(Box::new(by_value.into_values()));
-            }
+        let integer = |key: &Text| number::integer(key.inline());
+        if self.kind == Kind::Set && entries.iter().all(|(_, key, _)| integer(key).is_some()) {
+            entries.sort_by_cached_key(|(_, key, _)| integer(key));
+        } else {
+            entries.sort_unstable_by(|a, b| (a.0, a.1.inline(), a.2).cmp(&(b.0, b.1.inline(), b.2)));
         }
-        Ok(Box::new(by_insertion.into_values()))
+        Ok(Box::new(entries.into_iter().map(|(_, _, rank)| rank)))
     }
 
     async fn insert(&mut self, found: Lookup, key: &Bytes, value: &Bytes) -> Result<()> {

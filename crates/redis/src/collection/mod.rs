@@ -2,7 +2,7 @@
 //!
 //! | type | entries of `sequence` | entries of `members` (order: a hash of the key) |
 //! |---|---|---|
-//! | list | value | |
+//! | list | value; score: the fingerprint of a long value | |
 //! | stream | order and key: the id; value: the fields | the rows of [`groups`], in their own order |
 //! | hash, set | the rows of [`field_expiry`] | key, value; score: counts insertions |
 //! | sorted set | order: the score; key | key; score |
@@ -10,6 +10,7 @@
 mod entry;
 pub(crate) mod field_expiry;
 pub(crate) mod groups;
+mod lists;
 mod loaded_nodes;
 mod members;
 pub(crate) mod node;
@@ -31,6 +32,7 @@ use torc_txn::{Head, Kind};
 
 use crate::blocking;
 pub(crate) use crate::collection::entry::{Entry, Text};
+pub(crate) use crate::collection::lists::Wanted;
 use crate::collection::loaded_nodes::NODE_WORK;
 pub(crate) use crate::collection::members::hash_of;
 use crate::collection::node::Node;
@@ -260,25 +262,6 @@ impl<'a> Collection<'a> {
     pub(crate) async fn between(&mut self, from: &Gap, to: &Gap) -> Result<Range<u64>> {
         let start = self.sequence.rank(from).await?;
         Ok(start..self.sequence.rank(to).await?.max(start))
-    }
-
-    /// The value at a rank of the sequence, counted against the command's memory.
-    pub(crate) async fn value_at(&mut self, rank: u64) -> Result<Bytes> {
-        self.parts.hold(&self.sequence.at(rank).await?.value).await
-    }
-
-    /// Inserts an element into a list.
-    pub(crate) async fn insert_at(&mut self, rank: u64, value: &Bytes) -> Result<()> {
-        let value = self.parts.keep("element", value)?;
-        self.sequence
-            .insert(
-                rank,
-                Entry {
-                    value,
-                    ..Entry::default()
-                },
-            )
-            .await
     }
 
     /// Removes the element at a rank of the sequence.

@@ -191,6 +191,33 @@ impl<'a> Tree<'a> {
         self.nodes[place.index].entry(place.at).ok_or(Error::DAMAGED)
     }
 
+    /// Shows `stops` the entries at some ranks, without copying them, until it returns true. Returns that rank.
+    pub(crate) async fn walk(
+        &mut self,
+        mut ranks: Range<u64>,
+        is_backwards: bool,
+        mut stops: impl FnMut(Entry<&[u8]>) -> Result<bool>,
+    ) -> Result<Option<u64>> {
+        let mut next = move || if is_backwards { ranks.next_back() } else { ranks.next() };
+        let mut coming = next();
+        while let Some(rank) = coming {
+            let place = self.seek(rank..rank + 1).await?;
+            let leaf = &self.nodes[place.index];
+            let first_rank = rank - place.at as u64;
+            let in_leaf = first_rank..first_rank + leaf.len() as u64;
+            while let Some(rank) = coming.filter(|rank| in_leaf.contains(rank)) {
+                if stops(leaf.view((rank - first_rank) as usize).ok_or(Error::DAMAGED)?)? {
+                    return Ok(Some(rank));
+                }
+                coming = next();
+            }
+            if coming == Some(rank) {
+                return Err(Error::DAMAGED);
+            }
+        }
+        Ok(None)
+    }
+
     /// True if the entry at a rank has this key, or for a long one this part.
     pub(crate) async fn has_key_at(&mut self, rank: u64, key: &Text) -> Result<bool> {
         let place = self.seek(rank..rank + 1).await?;

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use torc_txn::Kind::List;
 
-use crate::collection::{Collection, Entry};
+use crate::collection::{Collection, Wanted};
 use crate::commands::arguments::End::{self, High, Low};
 use crate::commands::arguments::{at_least, ranks_of, unless_zero};
 use crate::commands::collections::generic::length;
@@ -60,11 +60,12 @@ async fn linsert(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let offset = ["before", "after"].iter().position(|side| words[2].is(side));
     let offset = offset.ok_or(Error::SYNTAX)? as u64;
     let mut list = Collection::open(tx, &words[1], List).await?;
-    for rank in 0..list.len() {
-        if has_at(&mut list, rank, &words[3]).await? {
-            list.insert_at(rank + offset, &words[4]).await?;
-            return list.save().await.map(Reply::unsigned);
-        }
+    if let Some(rank) = list
+        .next_equal(&mut (0..list.len()), false, &Wanted::new(&words[3]))
+        .await?
+    {
+        list.insert_at(rank + offset, &words[4]).await?;
+        return list.save().await.map(Reply::unsigned);
     }
     Ok(Reply::Integer(if list.exists() { -1 } else { 0 }))
 }
@@ -75,34 +76,23 @@ async fn lset(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
         return Err(Error::NO_SUCH_KEY);
     }
     let rank = rank_of(&list, &words[2])?.ok_or(Error::fixed("ERR index out of range"))?;
-    let value = list.parts.keep("element", &words[3])?;
-    let old = list.sequence.at(rank).await?;
-    list.sequence
-        .replace(
-            rank,
-            Entry {
-                value,
-                ..Entry::default()
-            },
-        )
-        .await?;
-    list.parts.release(&old.value);
+    list.replace_at(rank, &words[3]).await?;
     list.save().await.map(|_| Reply::OK)
 }
 
 async fn lrem(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let count = words[2].integer()?;
     let mut list = Collection::open(tx, &words[1], List).await?;
-    let mut passed = 0;
+    let wanted = Wanted::new(&words[3]);
+    let mut ranks = 0..list.len();
     let mut removed = 0;
     while removed < unless_zero(count.unsigned_abs())
-        && let Some(rank) = End::by_sign(count).part(0..list.len(), passed, 1).next()
+        && let Some(rank) = list.next_equal(&mut ranks, count < 0, &wanted).await?
     {
-        if has_at(&mut list, rank, &words[3]).await? {
-            list.remove_at(rank).await?;
-            removed += 1;
-        } else {
-            passed += 1;
+        list.remove_at(rank).await?;
+        removed += 1;
+        if count >= 0 {
+            ranks = rank..list.len();
         }
     }
     list.save().await?;
@@ -132,9 +122,8 @@ async fn lrange(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let last = words[3].integer()?;
     let mut list = Collection::open(tx, &words[1], List).await?;
     let mut values = Vec::new();
-    for rank in ranks_of(first, last, list.len()) {
-        values.push(Reply::Bulk(list.value_at(rank).await?));
-    }
+    let ranks = ranks_of(first, last, list.len());
+    list.values_at(ranks, |value| values.push(Reply::Bulk(value))).await?;
     Ok(Reply::Array(values))
 }
 
@@ -156,10 +145,9 @@ async fn lpos(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let end = End::by_sign(first_match);
     let mut matches = 0;
     let mut found = Vec::new();
-    for rank in end.walk(end.part(0..list.len(), 0, compared_max)) {
-        if !has_at(&mut list, rank, &words[2]).await? {
-            continue;
-        }
+    let wanted = Wanted::new(&words[2]);
+    let mut ranks = end.part(0..list.len(), 0, compared_max);
+    while let Some(rank) = list.next_equal(&mut ranks, end == High, &wanted).await? {
         matches += 1;
         if matches >= first_match.abs() {
             tx.hold(0)?;
@@ -177,8 +165,4 @@ async fn lpos(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
 
 fn rank_of(list: &Collection, index: &[u8]) -> Result<Option<u64>> {
     index.integer().map(|index| ranks_of(index, index, list.len()).next())
-}
-
-async fn has_at(list: &mut Collection<'_>, rank: u64, value: &[u8]) -> Result<bool> {
-    list.parts.is_equal(&list.sequence.at(rank).await?.value, value).await
 }

@@ -19,6 +19,8 @@ use crate::protocol::word::Word;
 /// A waiting consumer that gets nothing updates its seen time at most this often. Every new entry wakes all consumers
 /// that wait, and each would otherwise write.
 const SEEN_MS: u64 = 1_000;
+/// The same for a consumer that polls without waiting.
+const POLLER_SEEN_MS: u64 = 20;
 const SUBCOMMANDS: &[(&str, i8)] = &[
     ("create", -5),
     ("setid", -5),
@@ -168,7 +170,8 @@ pub(crate) async fn xreadgroup(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
             b"$" => return Err(NO_NEWEST),
             id => Some(deliver_again(&mut stream, &group, &consumer, StreamId::parse(id, 0)?, request.count).await?),
         };
-        if entries.is_some() || request.wait_ms.is_none() || now_ms.abs_diff(consumer.seen_ms) >= SEEN_MS {
+        let pause_ms = request.wait_ms.map_or(POLLER_SEEN_MS, |_| SEEN_MS);
+        if entries.is_some() || now_ms.abs_diff(consumer.seen_ms) >= pause_ms {
             consumer.seen_ms = now_ms;
             stream.put_consumer(&group, &consumer).await?;
         }

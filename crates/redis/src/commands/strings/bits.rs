@@ -15,7 +15,7 @@ use crate::protocol::reply::Reply;
 use crate::protocol::word::Word;
 
 /// This many bytes are processed between two calls of `Tx::work`.
-const CHUNK_BYTES: usize = 1024;
+const CHUNK_BYTES: usize = 4096;
 
 #[rustfmt::skip]
 pub(crate) const SPECS: &[Spec] = &[
@@ -105,7 +105,9 @@ fn chunks(bits: Range<usize>) -> impl Iterator<Item = Range<usize>> {
 fn ones(value: &[u8], bits: &Range<usize>) -> usize {
     let start = bits.start / 8;
     let end = bits.end.div_ceil(8);
-    let all: u32 = value[start..end].iter().map(|byte| byte.count_ones()).sum();
+    let (words, rest) = value[start..end].as_chunks();
+    let in_words = words.iter().map(|word| u64::from_ne_bytes(*word).count_ones());
+    let all = in_words.sum::<u32>() + rest.iter().map(|byte| byte.count_ones()).sum::<u32>();
     let outside = (start * 8..bits.start).chain(bits.end..end * 8);
     all as usize - outside.filter(|&offset| bit(value, offset)).count()
 }
@@ -158,14 +160,29 @@ async fn bitpos(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     })
 }
 
-/// Combines the bytes of `value` into those of `result`. A shorter `value` is filled with zeros.
-async fn combine_into(tx: &Tx, result: &mut [u8], value: &[u8], combine: fn(u8, u8) -> u8) {
-    let mut source = value.iter().copied();
+/// Combines the bytes of the second slice into those of the first. Where the second ends, it counts as zeros.
+type Combine = fn(&mut [u8], &[u8]);
+
+/// Makes a [`Combine`] of a rule for one byte. Each gets its own loop, which the compiler can vectorise.
+macro_rules! bytewise {
+    ($rule:expr) => {
+        |result, value| {
+            let rule: fn(u8, u8) -> u8 = $rule;
+            let (shared, rest) = result.split_at_mut(value.len().min(result.len()));
+            shared
+                .iter_mut()
+                .zip(value)
+                .for_each(|(byte, other)| *byte = rule(*byte, *other));
+            rest.iter_mut().for_each(|byte| *byte = rule(*byte, 0));
+        }
+    };
+}
+
+async fn combine_into(tx: &Tx, result: &mut [u8], value: &[u8], combine: Combine) {
+    let mut source = value.chunks(CHUNK_BYTES);
     for chunk in result.chunks_mut(CHUNK_BYTES) {
-        tx.work(2).await;
-        chunk
-            .iter_mut()
-            .for_each(|byte| *byte = combine(*byte, source.next().unwrap_or(0)));
+        tx.work(1).await;
+        combine(chunk, source.next().unwrap_or_default());
     }
 }
 
@@ -173,16 +190,16 @@ async fn bitop(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let operation = &words[1];
     let sources = &words[3..];
     // These set the first source against the union of the others.
-    let with_first: Option<fn(u8, u8) -> u8> = match operation {
-        word if word.is("diff") => Some(|others, first| first & !others),
-        word if word.is("diff1") => Some(|others, first| !first & others),
-        word if word.is("andor") => Some(|others, first| first & others),
+    let with_first: Option<Combine> = match operation {
+        word if word.is("diff") => Some(bytewise!(|others, first| first & !others)),
+        word if word.is("diff1") => Some(bytewise!(|others, first| !first & others)),
+        word if word.is("andor") => Some(bytewise!(|others, first| first & others)),
         _ => None,
     };
-    let combine: fn(u8, u8) -> u8 = match operation {
-        word if word.is("and") => |left, right| left & right,
-        word if word.is("xor") => |left, right| left ^ right,
-        word if word.is("not") && sources.len() == 1 => |_, right| !right,
+    let combine: Combine = match operation {
+        word if word.is("and") => bytewise!(|left, right| left & right),
+        word if word.is("xor") => bytewise!(|left, right| left ^ right),
+        word if word.is("not") && sources.len() == 1 => bytewise!(|_, right| !right),
         word if word.is("not") => return Err(Error::fixed("ERR BITOP NOT must be called with a single source key.")),
         word if with_first.is_some() && sources.len() == 1 => {
             let name = word.shown().to_uppercase();
@@ -190,7 +207,7 @@ async fn bitop(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
                 "ERR BITOP {name} must be called with at least two source keys."
             )));
         }
-        word if word.is("or") || word.is("one") || with_first.is_some() => |left, right| left | right,
+        word if word.is("or") || word.is("one") || with_first.is_some() => bytewise!(|left, right| left | right),
         _ => return Err(Error::SYNTAX),
     };
     // `repeated` is for ONE: the bits that several sources have.
@@ -203,7 +220,7 @@ async fn bitop(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
         result.resize(result.len().max(value.len()), filler);
         if operation.is("one") {
             let mut shared = result.clone();
-            combine_into(tx, &mut shared, &value, |left, right| left & right).await;
+            combine_into(tx, &mut shared, &value, bytewise!(|left, right| left & right)).await;
             combine_into(tx, &mut shared, &repeated, combine).await;
             repeated = shared;
         }
@@ -215,7 +232,7 @@ async fn bitop(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
         combine_into(tx, &mut result, &value, combine).await;
     }
     if operation.is("one") {
-        combine_into(tx, &mut result, &repeated, |any, several| any & !several).await;
+        combine_into(tx, &mut result, &repeated, bytewise!(|any, several| any & !several)).await;
     }
     let length = result.len();
     if length == 0 {

@@ -43,7 +43,7 @@ impl Sketch {
     /// Merges a stored sketch into this one.
     pub(crate) fn merge(&mut self, stored: &[u8]) -> Result<()> {
         match stored.split_at_checked(HEADER_BYTES) {
-            Some(([b'H', b'Y', b'L', b'L', 0, ..], packed)) if stored.len() == DENSE_BYTES => {
+            Some((_, packed)) if is_dense(stored) => {
                 self.is_dense = true;
                 for (four, &[a, b, c]) in self.registers.chunks_exact_mut(4).zip(packed.as_chunks().0) {
                     let bits = u32::from_le_bytes([a, b, c, 0]);
@@ -67,8 +67,9 @@ impl Sketch {
                 1 => (0, usize::from(code & 63) << 8 | usize::from(*runs.split_off_first()?)),
                 _ => ((code >> 2 & 31) + 1, usize::from(code & 3)),
             };
-            for register in rest.split_off_mut(..=length)? {
-                *register = value.max(*register);
+            let run = rest.split_off_mut(..=length)?;
+            if value > 0 {
+                run.iter_mut().for_each(|register| *register = value.max(*register));
             }
         }
         rest.is_empty().then_some(())
@@ -76,18 +77,21 @@ impl Sketch {
 
     /// Adds an element. Returns true if a register has changed.
     pub(crate) fn add(&mut self, element: &[u8]) -> bool {
-        let hash = murmur_hash_64a(element, 0xadc8_3b19);
-        let rank = (hash >> INDEX_BITS | 1 << RANK_BITS).trailing_zeros() as u8 + 1;
-        let register = &mut self.registers[hash as usize % REGISTERS];
+        let (index, rank) = place_of(element);
+        let register = &mut self.registers[index];
         rank > std::mem::replace(register, rank.max(*register))
     }
 
     /// The estimated number of distinct elements.
     pub(crate) fn count(&self) -> u64 {
-        let mut histogram = [0.0; 64];
-        for register in &self.registers {
-            histogram[usize::from(*register)] += 1.0;
+        // With one counter for each value, every addition would wait for the one before it.
+        let mut lanes = [[0_u16; 8]; 64];
+        for eight in self.registers.as_chunks::<8>().0 {
+            for (lane, register) in eight.iter().enumerate() {
+                lanes[usize::from(*register & 63)][lane] += 1;
+            }
         }
+        let histogram = lanes.map(|counts| f64::from(counts.iter().sum::<u16>()));
         let m = REGISTERS as f64;
         let full = m * tau((m - histogram[RANK_BITS + 1]) / m);
         let z = histogram[1..=RANK_BITS]
@@ -104,19 +108,18 @@ impl Sketch {
             return sparse;
         }
         let mut dense = header(0);
-        for four in self.registers.chunks_exact(4) {
-            let bits = four
-                .iter()
-                .rev()
-                .fold(0_u32, |bits, register| bits << 6 | u32::from(*register));
-            dense.extend_from_slice(&bits.to_le_bytes()[..3]);
+        dense.resize(DENSE_BYTES, 0);
+        let packed = dense[HEADER_BYTES..].as_chunks_mut().0;
+        for (three, &[a, b, c, d]) in packed.iter_mut().zip(self.registers.as_chunks().0) {
+            *three = [a | b << 6, b >> 2 | c << 4, c >> 4 | d << 2];
         }
         dense
     }
 
     /// Appends the sparse encoding to the header in `out`. Returns `None` if the sketch must be dense.
     fn with_runs(&self, mut out: Vec<u8>) -> Option<Vec<u8>> {
-        for run in self.registers.chunk_by(u8::eq) {
+        let mut rest = &self.registers[..];
+        while let Some(run) = rest.split_off(..run_length(rest)).filter(|run| !run.is_empty()) {
             match (run[0], run.len() - 1) {
                 _ if self.is_dense => return None,
                 (0, length @ ..64) => out.push(length as u8),
@@ -132,6 +135,40 @@ impl Sketch {
         }
         (out.len() <= SPARSE_BYTES_MAX).then_some(out)
     }
+}
+
+/// Adds an element to a dense sketch as it is stored. Returns true if a register has changed.
+pub(crate) fn add_to_dense(stored: &mut [u8], element: &[u8]) -> bool {
+    let (index, rank) = place_of(element);
+    let three = &mut stored[HEADER_BYTES + index / 4 * 3..][..3];
+    let bits = u32::from_le_bytes([three[0], three[1], three[2], 0]);
+    let shift = index % 4 * 6;
+    if rank <= (bits >> shift) as u8 & 63 {
+        return false;
+    }
+    let changed = bits & !(63 << shift) | u32::from(rank) << shift;
+    three.copy_from_slice(&changed.to_le_bytes()[..3]);
+    stored[HEADER_BYTES - 1] |= OUTDATED;
+    true
+}
+
+pub(crate) fn is_dense(stored: &[u8]) -> bool {
+    stored.starts_with(b"HYLL\0") && stored.len() == DENSE_BYTES
+}
+
+/// The index of an element's register, and the value that the element gives it.
+fn place_of(element: &[u8]) -> (usize, u8) {
+    let hash = murmur_hash_64a(element, 0xadc8_3b19);
+    let rank = (hash >> INDEX_BITS | 1 << RANK_BITS).trailing_zeros() as u8 + 1;
+    (hash as usize % REGISTERS, rank)
+}
+
+/// How many registers at the start have the same value.
+fn run_length(registers: &[u8]) -> usize {
+    let value = registers.first().copied().unwrap_or_default();
+    let eights = registers.as_chunks().0.iter().take_while(|eight| **eight == [value; 8]);
+    let length = 8 * eights.count();
+    length + registers[length..].iter().take_while(|other| **other == value).count()
 }
 
 /// Ertl's series that corrects for registers that are still zero. `x` is their share.
