@@ -115,7 +115,15 @@ pub(crate) fn notify(tx: &Tx, command: &str, words: &[Bytes]) {
 /// True for a SET with an expiry. That may equal the key's old one, in which case the write shows no new expiry.
 fn names_expiry(command: &str, words: &[Bytes]) -> bool {
     let is_expiry = |word: &Bytes| ["ex", "px", "exat", "pxat"].iter().any(|option| word.is(option));
-    matches!(command, "setex" | "psetex") || (command == "set" && words[3..].iter().any(is_expiry))
+    let options_at = match command {
+        "setex" | "psetex" => return true,
+        "set" => 3,
+        "msetex" => (words[1].integer().unwrap_or_default() as usize)
+            .saturating_add(1)
+            .saturating_mul(2),
+        _ => return false,
+    };
+    words.iter().skip(options_at).any(is_expiry)
 }
 
 /// Merges consecutive writes of one key into one event, and drops the events of an import's staging keys.
@@ -171,7 +179,7 @@ fn write_of<'a>(command: &'a str, words: &[Bytes], key: &Bytes, has_new_expiry: 
     let is_target = || *key == words[2];
     let has_word = |option: &str| words[2..].iter().any(|word| word.is(option));
     let (class, name) = match command {
-        "set" | "setex" | "psetex" | "setnx" | "getset" | "mset" | "msetnx" | "bitop" => (b'$', "set"),
+        "set" | "setex" | "psetex" | "setnx" | "getset" | "mset" | "msetex" | "msetnx" | "bitop" => (b'$', "set"),
         "torc.kvput" | "torc.lock" | "torc.mcwrite" => (b'$', "set"),
         "append" | "setrange" | "incrbyfloat" => (b'$', command),
         "setbit" | "bitfield" => (b'$', "setbit"),

@@ -143,6 +143,7 @@ impl Script for Running {
                 None => self.stop = Some(self.resume(reply)),
             })
         });
+        self.context.earlier_steps.update(|earlier| earlier + steps);
         self.room = room;
         self.garbage = garbage;
         let stop = if self.garbage.is_empty() {

@@ -6,7 +6,7 @@ use crate::protocol::word::Word;
 pub fn are_movable(name: &str) -> bool {
     matches!(
         name,
-        "xread" | "xreadgroup" | "sort" | "georadius" | "georadiusbymember" | "migrate"
+        "xread" | "xreadgroup" | "sort" | "georadius" | "georadiusbymember" | "migrate" | "msetex"
     ) || count_at(name).is_some()
 }
 
@@ -29,6 +29,13 @@ pub fn key_positions(name: &str, fixed: (i8, i8, i8), args: &[&[u8]]) -> Option<
         "georadius" | "georadiusbymember" => keys.extend(target(args, 5, &["store", "storedist"], &[])),
         "migrate" if args[3].is_empty() => {
             keys = ((6..words).find(|index| args[*index].is("keys"))? + 1..words).collect()
+        }
+        "msetex" => {
+            let count = usize::try_from(args[1].integer().ok()?).ok()?;
+            keys = (2..words - 1).step_by(2).take(count).collect();
+            if keys.len() < count {
+                return None;
+            }
         }
         name if let Some(at) = count_at(name) => {
             let count = usize::try_from(args[at].integer().ok()?)

@@ -15,6 +15,7 @@ use crate::execution::tx::Tx;
 use crate::interpreter::Interpreter;
 use crate::jobs::encoding::{self, RedisJob};
 use crate::notifications::notify;
+use crate::memcached::delayed_flush;
 use crate::protocol::caller::Caller;
 use crate::protocol::reply::{Encoder, Reply};
 use crate::protocol::word::Word;
@@ -93,12 +94,16 @@ impl Language for Redis {
             Ok(SweepProgress::Done)
         });
         let field_expiry = SweepTask::new("expiry of hash fields", async move |tx| {
+        let redis = self.clone();
+        let flush = SweepTask::new("delayed flush", async move |tx| {
+            delayed_flush::sweep(&redis.tx(tx.clone())).await
+        });
             let tx = self.tx(tx.clone());
             let progress = field_expiry::sweep(&tx).await?;
             notify_of_deletions(&tx);
             Ok(progress)
         });
-        vec![notifications, field_expiry]
+        vec![notifications, flush, field_expiry]
     }
 
     async fn sweep_trim(self: Rc<Self>, tx: Rc<torc_txn::Tx>, trim: Trim, work_max: usize) -> bool {

@@ -110,12 +110,9 @@ impl Item {
 
     /// Takes memcached's `exptime`: 0 for none, seconds from now, or a date.
     pub(super) fn set_time(&mut self, tx: &Tx, time: i64) {
-        let context = tx.context();
-        let ms = time.saturating_mul(1_000);
         let ttl_ms = match time {
-            0 => context.default_ttl_ms.map(u64::cast_signed),
-            ..=TTL_SECONDS_MAX => Some(ms),
-            _ => Some(ms.saturating_sub_unsigned(context.wall_ms)),
+            0 => tx.context().default_ttl_ms.map(u64::cast_signed),
+            _ => Some(ms_until(tx, time)),
         };
         self.is_over = ttl_ms.is_some_and(|ms| ms <= 0);
         self.head.expiry = ttl_ms.map(|ms| tx.expiry_in(ms.max(0) as u64));
@@ -217,5 +214,14 @@ impl Store<'_> {
         }
         item.write(tx, key, self.chosen_cas).await?;
         Ok(Ok(item))
+    }
+}
+
+/// The milliseconds until one of memcached's times, which is a date if it lies above 30 days.
+pub(super) fn ms_until(tx: &Tx, time: i64) -> i64 {
+    let ms = time.saturating_mul(1_000);
+    match time {
+        ..=TTL_SECONDS_MAX => ms,
+        _ => ms.saturating_sub_unsigned(tx.context().wall_ms),
     }
 }

@@ -1,6 +1,7 @@
 //! memcached's commands, as the leader runs them. A node sends each one as `TORC.MCREAD` or `TORC.MCWRITE` with its
 //! line and its data, and passes the bytes of the answer on to its client.
 
+pub(crate) mod delayed_flush;
 mod item;
 mod meta;
 mod text;

@@ -5,7 +5,8 @@ use std::str::FromStr;
 use bytes::Bytes;
 
 use crate::execution::tx::Tx;
-use crate::memcached::item::{Item, Mode, NOT_A_NUMBER, NotWritten, Store};
+use crate::memcached::delayed_flush::flush_in;
+use crate::memcached::item::{Item, Mode, NOT_A_NUMBER, NotWritten, Store, ms_until};
 use crate::memcached::{Answer, BAD_LINE, KEY_BYTES_MAX, UNKNOWN, number};
 use crate::protocol::error::{Error, Result};
 
@@ -25,6 +26,10 @@ pub(super) async fn run(tx: &Tx, name: &[u8], words: &[&[u8]], data: &Bytes, ans
                 format!("STAT curr_items {}\r\n{size}END", tx.key_count()?).as_bytes(),
             ]);
             Ok(())
+        }
+        // Old clients give a time. They would take an error for the reply to their next command.
+        (b"delete", [key, time, b"noreply"]) if time_in(time).is_ok() => {
+            change(tx, name, &[key], data, answer).await.map(drop)
         }
         // `noreply` is an option only after other words, since a key may have that name too.
         (_, [words @ .., b"noreply"]) if !words.is_empty() || name == b"flush_all" => {
@@ -97,12 +102,11 @@ async fn change(tx: &Tx, name: &[u8], words: &[&[u8]], data: &Bytes, answer: &mu
             item.write(tx, key, None).await?;
             String::from_utf8_lossy(&item.head.body).into_owned()
         }
-        (b"flush_all", [delay]) if time_in(delay)? > 0 => {
-            return Err(Error::fixed(
-                "CLIENT_ERROR flush_all takes no delay in Torc; send it when it is due",
-            ));
+        (b"flush_all", [] | [_]) => {
+            let delay_ms = ms_until(tx, words.first().map_or(Ok(0), |delay| time_in(delay))?);
+            flush_in(tx, delay_ms.max(0) as u64).await?;
+            "OK".to_owned()
         }
-        (b"flush_all", [] | [_]) => tx.flush().map(|()| "OK".to_owned())?,
         (_, [key, flags, time, _, compare @ ..]) => {
             let (mode, compare) = match (name, compare) {
                 (b"set", []) => (Mode::Set, None),

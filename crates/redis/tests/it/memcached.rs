@@ -120,3 +120,37 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn a_delayed_flush_outlasts_its_leader_and_comes_once() {
+    let mut memory = Memory::new(None);
+    let keys_after = |memory: &mut Memory, ms: u64| {
+        say(memory, &format!("set k{} 0 0 1", memory.context.time_ms), "x");
+        memory.pass(ms);
+        memory.sweep();
+        ask(memory, "DBSIZE")
+    };
+    memory.sweep();
+    assert_eq!(say(&mut memory, "flush_all 5", ""), "OK|");
+    assert_eq!(keys_after(&mut memory, 4_000), "1");
+    memory.change_leader();
+    assert_eq!(keys_after(&mut memory, 1_000), "0");
+    assert_eq!(keys_after(&mut memory, 5_000), "1");
+
+    // A later flush replaces it, and a restore cancels it.
+    say(&mut memory, "flush_all 5", "");
+    say(&mut memory, "flush_all", "");
+    assert_eq!(keys_after(&mut memory, 6_000), "1");
+    say(&mut memory, "flush_all 5", "");
+    memory.context.revision_min += 1 << 40;
+    assert_eq!(keys_after(&mut memory, 6_000), "2");
+}
+
+#[test]
+fn a_quiet_delete_with_a_time_deletes_and_says_nothing() {
+    let mut memory = Memory::new(None);
+    say(&mut memory, "set k 0 0 1", "x");
+    assert!(say(&mut memory, "delete k 10", "").starts_with("CLIENT_ERROR"));
+    assert_eq!(say(&mut memory, "delete k 10 noreply", ""), "");
+    assert_eq!(say(&mut memory, "get k", ""), "END|");
+}

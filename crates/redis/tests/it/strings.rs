@@ -21,6 +21,20 @@ fn set_obeys_its_options() {
 }
 
 #[test]
+fn msetex_writes_all_keys_or_none() {
+    tell(
+        &mut Memory::new(None),
+        "msetex 2 a 1 b 2 ex 10; mget a b; ttl a; ttl b -> 1 [1 2] 10 10
+         msetex 2 c 3 b 4 nx; msetex 2 a 3 c 4 xx; mget a b c -> 0 0 [1 2 nil]
+         msetex 2 a 3 b 4 keepttl xx; ttl b; msetex 1 a ex; ttl a; mget a b -> 1 10 1 -1 [ex 4]
+         msetex 2 c 1 c 2 nx; get c; msetex 2 a 1 b 1 pxat 1; dbsize -> 1 2 1 1
+         msetex 0 a 1; msetex 2 a 1 b -> ERR invalid numkeys value ERR wrong number of key-value pairs
+         msetex 1 a 1 get; msetex 1 a 1 nx xx; msetex 1 a 1 b 2 -> ERR syntax error ERR syntax error ERR syntax error
+         msetex 1 c 1 nx ex 0 -> ERR invalid expire time in 'msetex' command",
+    );
+}
+
+#[test]
 fn counters_keep_their_ttl_and_do_not_overflow() {
     tell(
         &mut Memory::new(None),
@@ -82,4 +96,21 @@ fn no_command_makes_a_string_beyond_the_limit() {
         assert!(ask(&mut memory, command).contains("this bucket takes 4"), "{command}");
         tell(&mut memory, "get a; dbsize -> 9999 1");
     }
+}
+
+#[test]
+fn additions_to_a_dense_sketch_give_the_bytes_of_one_that_is_built_at_once() {
+    let mut memory = Memory::new(None);
+    let elements = Vec::from_iter((0..6_000).map(|number| number.to_string()));
+    ask(&mut memory, &format!("pfadd whole {}", elements.join(" ")));
+    let mut last = 0;
+    for part in elements.chunks(500) {
+        assert_eq!(ask(&mut memory, &format!("pfadd parts {}", part.join(" "))), "1");
+        let count: u64 = ask(&mut memory, "pfcount parts").parse().expect("a count");
+        assert!(count > last + 400, "{count} after {last}");
+        last = count;
+    }
+    assert_eq!(ask(&mut memory, "get parts"), ask(&mut memory, "get whole"));
+    assert_eq!(ask(&mut memory, "pfadd parts 7; strlen parts"), "0 12304");
+    assert_eq!(ask(&mut memory, "pfcount parts missing"), last.to_string());
 }

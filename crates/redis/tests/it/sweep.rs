@@ -197,6 +197,7 @@ fn an_abort_at_any_read_is_reported_for_its_task_until_that_succeeds() {
         "cleanup of deleted keys",
         "expiry of stored answers",
         "eviction",
+        "delayed flush",
         "expiry of hash fields",
         "trimming of the change feed",
     ];

@@ -18,15 +18,25 @@ use std::rc::Rc;
 
 pub(crate) use base::plain_text;
 
-use crate::library::native::{Functions, library};
+use crate::library::native::{Functions, library, one};
+use crate::limits::STEPS_PER_US;
+use crate::metering::meter;
 use crate::vm::context::Libraries;
 use crate::vm::table::Table;
 use crate::vm::value::Value;
+
+/// This crate reads no clock, so `os.clock` answers the seconds that the script's steps are estimated to have taken.
+const OS: Functions = &[("clock", |call| {
+    let steps = call.vm.context.earlier_steps.get() + meter::steps();
+    one(steps as f64 / STEPS_PER_US as f64 / 1e6)
+})];
 
 /// Builds the libraries, once for all scripts of a node.
 pub(crate) fn build() -> Libraries {
     let running = base::library();
     let string = library(string::FUNCTIONS);
+    // Valkey calls this library `server`.
+    let redis = redis::library(redis::FUNCTIONS);
     for (name, library) in [
         ("string", string.clone()),
         ("table", library(table::FUNCTIONS)),
@@ -36,7 +46,9 @@ pub(crate) fn build() -> Libraries {
         ("struct", library(structs::FUNCTIONS)),
         ("cmsgpack", library(cmsgpack::FUNCTIONS)),
         ("cjson", cjson::library(&Value::Nil)),
-        ("redis", redis::library(redis::FUNCTIONS)),
+        ("os", library(OS)),
+        ("redis", redis.clone()),
+        ("server", redis),
     ] {
         running.set(name, library.frozen());
     }
@@ -48,9 +60,12 @@ pub(crate) fn build() -> Libraries {
     for name in ["_G", "KEYS", "ARGV"] {
         running.set(name, Value::Nil);
     }
+    let registering = strict(redis::library(register_function::FUNCTIONS));
+    let loading = Table::of("redis", registering.clone());
+    loading.set("server", registering);
     Libraries {
         running: strict(running),
-        loading: strict(Table::of("redis", strict(redis::library(register_function::FUNCTIONS)))),
+        loading: strict(loading),
         string_meta: Table::of("__index", string).frozen(),
     }
 }

@@ -44,7 +44,7 @@ const CONSTANTS: &[(&str, i32)] = &[
     ("REPL_SLAVE", 2),
     ("REPL_REPLICA", 2),
     ("REPL_ALL", 3),
-    ("REDIS_VERSION_NUM", 0x07_00_0f),
+    ("REDIS_VERSION_NUM", 0x07_04_00),
 ];
 
 /// A table `redis` with these functions, and with `log` and the constants, which are available both to scripts and to a
@@ -52,7 +52,7 @@ const CONSTANTS: &[(&str, i32)] = &[
 pub(crate) fn library(functions: Functions) -> Rc<Table> {
     let table = native::library(functions);
     table.set("log", Function::native(log, Value::Nil));
-    table.set("REDIS_VERSION", "7.0.15");
+    table.set("REDIS_VERSION", "7.4.0");
     CONSTANTS.iter().for_each(|&(name, number)| table.set(name, number));
     table
 }

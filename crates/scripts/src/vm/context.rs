@@ -21,6 +21,8 @@ pub(crate) struct Context {
     pub caller: Option<Caller>,
     pub is_resp3: Cell<bool>,
     pub log_lines: Cell<usize>,
+    /// The steps of the slices before the present one.
+    pub earlier_steps: Cell<usize>,
     pub json_settings: OnceCell<Rc<Table>>,
     /// Present while a library registers its functions.
     pub registry: RefCell<Option<Registry>>,
@@ -41,6 +43,7 @@ impl Context {
             random_state: Cell::new(seed),
             is_resp3: Cell::new(false),
             log_lines: Cell::new(0),
+            earlier_steps: Cell::new(0),
             json_settings: OnceCell::new(),
             registry: RefCell::default(),
             thread: RefCell::default(),

@@ -12,6 +12,16 @@ const COUNTER: &str = "#!lua name=counter
     redis.register_function{function_name = 'calls', flags = {'no-writes'}, callback = count}";
 
 #[test]
+fn valkeys_name_of_the_library_and_the_clock_work() {
+    let mut bucket = bucket();
+    bucket.run(&["FUNCTION", "LOAD", &COUNTER.replace("redis.", "server.")]);
+    assert_eq!(run(&mut bucket, &["FCALL", "add", "1", "n", "4"]), "4");
+    let waiting = "local turns = 0 while os.clock() < 0.003 do turns = turns + 1 end
+        return {turns > 100, redis.REDIS_VERSION}";
+    assert_eq!(eval(&mut bucket, waiting), "[1, '7.4.0']");
+}
+
+#[test]
 fn texts_outlast_a_flush_of_keys_and_a_change_of_leader() {
     let mut bucket = bucket();
     bucket.run(&["SCRIPT", "LOAD", "return 1"]);

@@ -169,13 +169,15 @@ fn no_script_changes_what_another_sees() {
         visit(_G) visit(getmetatable(''))
         cjson.encode_number_precision(1) redis.setresp(3) ARGV[1] = 1
         return count";
-    assert_eq!(eval(&mut bucket, attack), "12");
+    assert_eq!(eval(&mut bucket, attack), "13");
     assert_eq!(
         eval(&mut bucket, "return {cjson.encode(0.25), true, #ARGV}"),
         "['0.25', 1, 0]"
     );
+    let names = "local names = {} for name in pairs(os) do names[#names + 1] = name end return names";
+    assert_eq!(eval(&mut bucket, names), "['clock']");
     for name in [
-        "io", "os", "debug", "require", "package", "dofile", "print", "setfenv", "newproxy",
+        "io", "debug", "require", "package", "dofile", "print", "setfenv", "newproxy",
     ] {
         assert!(
             eval(&mut bucket, &format!("return {name}")).contains("nonexistent global"),

@@ -293,7 +293,7 @@ fn a_script_sees_its_leader_and_the_subscribers_of_all_nodes_and_stays_in_its_da
 
     let info = eval(&mut client, "return redis.call('INFO')");
     for line in [
-        "redis_version:7.0.15",
+        "redis_version:7.4.0",
         "role:master",
         "maxmemory_policy:noeviction",
         &format!("torc_node:{}", cluster[leader].name),

@@ -13,7 +13,7 @@ use crate::resp::statistics::Total;
 use crate::resp::wire::refused::Refused;
 
 /// The Redis version that Torc follows.
-pub(crate) const REDIS_VERSION: &str = "7.0.15";
+pub(crate) const REDIS_VERSION: &str = "7.4.0";
 
 /// The server mode that INFO and HELLO report.
 pub(crate) fn mode(call: &Call<'_>) -> &'static str {

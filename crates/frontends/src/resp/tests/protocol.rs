@@ -92,7 +92,7 @@ fn clients_are_answered_what_they_ask_first() {
          HELLO 9 => -NOPROTO unsupported protocol version
          HELLO x => -ERR Protocol version is not an integer or out of range
          HELLO 2 WHAT => -ERR Syntax error in HELLO option 'WHAT'
-         HELLO 2 AUTH default x SETNAME you => *14|$6|server|$5|redis|$7|version|$6|7.0.15|$5|proto|:2|$2|id|:2|$4|\
+         HELLO 2 AUTH default x SETNAME you => *14|$6|server|$5|redis|$7|version|$5|7.4.0|$5|proto|:2|$2|id|:2|$4|\
              mode|$10|standalone|$4|role|$6|master|$7|modules|*0
          CLIENT GETNAME => $3|you
          COMMAND COUNT EXTRA => -ERR wrong number of arguments for 'command|count' command
@@ -104,7 +104,7 @@ fn clients_are_answered_what_they_ask_first() {
     );
     let info = client.ask("INFO");
     for line in [
-        "redis_version:7.0.15",
+        "redis_version:7.4.0",
         "role:master",
         "uptime_in_seconds:86400",
         "connected_clients:2",

@@ -3,10 +3,11 @@
 use bytes::Bytes;
 use torc_txn::{Head, Kind, StringEditor};
 
+use crate::commands::arguments::at_least;
 use crate::commands::keys::expiry::Deadline;
 use crate::commands::strings::conditions;
 use crate::execution::flags::{FAST, GROWS, READ, WRITE};
-use crate::execution::spec::{ALL, ONE, PAIRS, Spec, spec};
+use crate::execution::spec::{ALL, NONE, ONE, PAIRS, Spec, spec};
 use crate::execution::tx::Tx;
 use crate::options::{ExpiryOption, SetCondition, StringOptions, TimeUnit, setrange_offset};
 use crate::protocol::error::{Error, Result};
@@ -29,6 +30,7 @@ pub(crate) const SPECS: &[Spec] = &[
     spec!("incrbyfloat", 3, WRITE | GROWS | FAST, ONE, "string", incrbyfloat, "Adds to a decimal number"),
     spec!("mget", -2, READ | FAST, ALL, "string", mget, "The strings at several keys"),
     spec!("mset", -3, WRITE | GROWS, PAIRS, "string", mset, "Writes several strings at once"),
+    spec!("msetex", -4, WRITE | GROWS, NONE, "string", msetex, "Writes several strings, with the options of SET"),
     spec!("msetnx", -3, WRITE | GROWS, PAIRS, "string", msetnx, "Writes several strings if none of the keys exists"),
     spec!("psetex", 4, WRITE | GROWS, ONE, "string", setex, "Writes a string that expires, in milliseconds"),
     spec!("set", -3, WRITE | GROWS, ONE, "string", set, "Writes a string: NX XX IFEQ GET EX PX EXAT PXAT KEEPTTL"),
@@ -201,6 +203,40 @@ async fn msetnx(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
         }
     }
     mset(tx, words).await?;
+    Ok(Reply::flag(true))
+}
+
+/// `MSETEX count key value… [NX | XX] [EX … | KEEPTTL]`. A condition must hold for all keys.
+async fn msetex(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    let count = at_least(1, &words[1], Error::fixed("ERR invalid numkeys value"))?;
+    let (pairs, _) = words[2..].as_chunks::<2>();
+    let pairs = pairs
+        .get(..count as usize)
+        .ok_or(Error::fixed("ERR wrong number of key-value pairs"))?;
+    // The options are those of a SET of the last pair.
+    let mut set = words[2 * pairs.len() - 1..].to_vec();
+    set[0] = Bytes::from_static(b"set");
+    let options = StringOptions::parse(&set[..])?;
+    set[0] = words[0].clone();
+    if options.answers_old || matches!(options.condition, Some(SetCondition::Compares(..))) {
+        return Err(Error::SYNTAX);
+    }
+    deadline_of(&options, tx, &set)?;
+    if let Some(condition) = options.condition {
+        for [key, _] in pairs {
+            if tx.head(key).await?.is_some() != (condition == SetCondition::Exists) {
+                return Ok(Reply::flag(false));
+            }
+        }
+    }
+    let options = StringOptions {
+        condition: None,
+        ..options
+    };
+    for [key, value] in pairs {
+        set[1] = key.clone();
+        write(tx, &set, value, options).await?;
+    }
     Ok(Reply::flag(true))
 }
 

@@ -21,7 +21,8 @@ const WRITES: &str = "append bitfield bitop blmove blmpop blpop brpop brpoplpush
     decrby del delex delifeq eval evalsha expire expireat fcall flushall flushdb function geoadd georadius \
     georadiusbymember geosearchstore getdel getex getset hdel hexpire hexpireat hgetdel hgetex hincrby hincrbyfloat \
     hmset hpersist hpexpire hpexpireat hset hsetex hsetnx incr incrby incrbyfloat linsert lmove lmpop lpop lpush \
-    lpushx lrem lset ltrim move mset msetnx persist pexpire pexpireat pfadd pfmerge psetex rename renamenx restore \
+    lpushx lrem lset ltrim move mset msetex msetnx persist pexpire pexpireat pfadd pfmerge psetex rename renamenx \
+    restore \
     restore-asking rpop rpoplpush rpush rpushx sadd script sdiffstore set setbit setex setnx setrange sinterstore \
     smove sort spop srem sunionstore torc.kvdel torc.kvput torc.lock torc.mcwrite torc.put torc.renew torc.unlock \
     unlink xack xackdel xadd xautoclaim xclaim xdel xdelex xgroup xreadgroup xsetid xtrim zadd zdiffstore zincrby \

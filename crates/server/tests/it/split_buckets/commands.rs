@@ -11,6 +11,7 @@ const LINES: &[&str] = &[
     "SET S # EX 5000",
     "MSET S # S # S #",
     "MSETNX S # S #",
+    "MSETEX 2 S # S # XX",
     "MGET S S S L",
     "DEL S L H",
     "EXISTS S L E Z H",
