@@ -76,6 +76,9 @@ pub struct Settings {
     /// For how long an etcd bucket keeps history that no client compacts [new buckets: default, which is 24h]
     #[arg(long, value_name = "TIME|default", value_parser = history)]
     history: Option<Ttl>,
+    /// For how long a script may run in a consistent bucket, whose other commands wait meanwhile [new buckets: 4]
+    #[arg(long, value_name = "SECONDS")]
+    script_seconds_max: Option<u32>,
     /// Longest value [new buckets: 1MiB, or 2MiB with --api etcd]
     #[arg(long, value_name = "SIZE", value_parser = values::bytes::<u32>)]
     value_bytes_max: Option<u32>,
@@ -139,6 +142,7 @@ impl Settings {
             ttl: self.ttl,
             ttl_for: self.ttl_for.as_deref().map(Into::into),
             history: self.history,
+            script_seconds_max: self.script_seconds_max,
             value_bytes_max: self.value_bytes_max,
             siblings_max: self.siblings_max,
             bytes_max: self.bytes_max.map(|size| size.0),

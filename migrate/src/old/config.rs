@@ -181,6 +181,7 @@ fn usual(id: u32, name: &str, mode: Mode, conflict: Conflict) -> Bucket {
         ttl_seconds: None,
         ttl_for: TtlFor::Values,
         history_seconds: None,
+        script_seconds_max: None,
         value_bytes_max: 1 << 20,
         siblings_max: 100,
         size: Size::default(),

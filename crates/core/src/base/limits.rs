@@ -209,9 +209,11 @@ pub(crate) const GROUP_LOG_DISK_PARTS: u64 = 16;
 pub(crate) const CALLS_MAX: usize = 16_384;
 /// Like [`CALLS_MAX`], for blocking calls, such as BLPOP.
 pub(crate) const WAITERS_MAX: usize = 65_536;
-/// The longest that a job may run, in milliseconds. All other jobs of its bucket wait meanwhile, and still meet the
-/// default deadline.
+/// The longest that a job may run by default, in milliseconds. All other jobs of its bucket wait meanwhile, and still
+/// meet the default deadline.
 pub(crate) const JOB_MS_MAX: u64 = 4_000;
+/// The values of a bucket's `script_seconds_max`, the default first. A script's deadline stays below `TIMEOUT_MS_MAX`.
+pub const SCRIPT_SECONDS: std::ops::RangeInclusive<u32> = (JOB_MS_MAX / 1_000) as u32..=55;
 /// The most groups of all split buckets together. Each costs heartbeats, and a place in the cluster state.
 pub const GROUPS_MAX: u16 = 4_096;
 /// By default a split bucket's group is split above this size, so that moving one takes minutes.

@@ -9,8 +9,8 @@
 use crate::base::features;
 use crate::base::id::{BucketId, GroupId, NodeId};
 use crate::base::limits::{
-    BUCKETS_MAX, DATABASES_MAX, GROUPS_MAX, PLACEMENTS_MAX, REPLICAS_MAX, SIBLINGS_MAX, SIBLINGS_MAX_MAX,
-    TABLE_QUOTAS_MAX, TTL_SECONDS_MAX, VALUE_BYTES_MAX_MAX,
+    BUCKETS_MAX, DATABASES_MAX, GROUPS_MAX, PLACEMENTS_MAX, REPLICAS_MAX, SCRIPT_SECONDS, SIBLINGS_MAX,
+    SIBLINGS_MAX_MAX, TABLE_QUOTAS_MAX, TTL_SECONDS_MAX, VALUE_BYTES_MAX_MAX,
 };
 use crate::base::mutants::{Mutant, active};
 use crate::cluster::ring::Wanted;
@@ -146,6 +146,19 @@ pub enum Flaw {
         "'history' needs release 0.5.0 in force; upgrade all nodes, and end a hold with `torc cluster upgrade finalize`"
     )]
     HistoryNotUpgraded,
+    /// Release 0.4.0 could not read the setting.
+    #[error(
+        "'script_seconds_max' needs release 0.5.0 in force; upgrade all nodes, and end a hold with `torc cluster \
+         upgrade finalize`"
+    )]
+    ScriptTimeNotUpgraded,
+    /// The time for scripts is out of range, or the bucket runs none.
+    #[error(
+        "'script_seconds_max' can be {} to {}, in a consistent bucket with the 'api' keys",
+        SCRIPT_SECONDS.start(),
+        SCRIPT_SECONDS.end()
+    )]
+    ScriptTime,
     /// A bucket without etcd's API was to get a time of history.
     #[error("only a bucket with the 'api' etcd has a 'history'; leave it out")]
     OnlyEtcd,
@@ -181,6 +194,10 @@ fn check(bucket: &Bucket, wanted: &Wanted) -> Result<(), Flaw> {
         if !(1..=max).contains(&value) {
             return Err(Flaw::Range(name, max));
         }
+    }
+    let runs_scripts = bucket.mode == Mode::Consistent && bucket.api == Api::Keys;
+    if (bucket.script_seconds_max).is_some_and(|seconds| !(runs_scripts && SCRIPT_SECONDS.contains(&seconds))) {
+        return Err(Flaw::ScriptTime);
     }
     if bucket.api == Api::Etcd {
         check_etcd(bucket)?;
@@ -371,6 +388,9 @@ impl Cluster {
         }
         if bucket.history_seconds.is_some() && !self.has_feature(features::RELEASE_0_5) {
             return Err(Flaw::HistoryNotUpgraded);
+        }
+        if bucket.script_seconds_max.is_some() && !self.has_feature(features::RELEASE_0_5) {
+            return Err(Flaw::ScriptTimeNotUpgraded);
         }
         if bucket.has_new_quota() && !self.has_feature(features::RELEASE_0_5) {
             return Err(Flaw::QuotaNotUpgraded);

@@ -41,6 +41,8 @@ const TTL_FOR_ALL: u64 = 1 << 37;
 const WITH_QUOTAS: u64 = 1 << 38;
 /// Added to the id of a bucket with `history_seconds`, which follow the quotas.
 const WITH_HISTORY: u64 = 1 << 39;
+/// Added to the id of a bucket with `script_seconds_max`, which follows those.
+const WITH_SCRIPT_TIME: u64 = 1 << 40;
 /// A member's flag: it was removed. The flags share the byte that every release has for `is_gone`.
 const GONE: u8 = 1;
 /// A member's flag: the name of its machine follows.
@@ -111,6 +113,7 @@ impl Packed for Bucket {
         let has_quotas = self.requests_max > 0 || !self.table_quotas.is_empty();
         let flags = WITH_QUOTAS * u64::from(has_quotas)
             + WITH_HISTORY * u64::from(self.history_seconds.is_some())
+            + WITH_SCRIPT_TIME * u64::from(self.script_seconds_max.is_some())
             + WITH_SIZE * u64::from(has_size)
             + RESTORED * u64::from(is_restored)
             + SPLIT * u64::from(self.groups > 0)
@@ -138,6 +141,9 @@ impl Packed for Bucket {
         if let Some(seconds) = self.history_seconds {
             seconds.pack(out);
         }
+        if let Some(seconds) = self.script_seconds_max {
+            seconds.pack(out);
+        }
     }
 
     fn unpack(from: &mut Cursor<'_>) -> Result<Self, Malformed> {
@@ -151,7 +157,8 @@ impl Packed for Bucket {
                     | OF_ETCD
                     | TTL_FOR_ALL
                     | WITH_QUOTAS
-                    | WITH_HISTORY))
+                    | WITH_HISTORY
+                    | WITH_SCRIPT_TIME))
                 .try_into()
                 .map_err(|_| Malformed)?,
         );
@@ -180,6 +187,10 @@ impl Packed for Bucket {
             0 => None,
             _ => Some(Packed::unpack(from)?),
         };
+        let script_seconds_max = match first & WITH_SCRIPT_TIME {
+            0 => None,
+            _ => Some(Packed::unpack(from)?),
+        };
         let pipeline_order = match first & ORDERED_BY_KEY {
             0 => PipelineOrder::Connection,
             _ => PipelineOrder::Key,
@@ -202,6 +213,7 @@ impl Packed for Bucket {
             ttl_seconds,
             ttl_for,
             history_seconds,
+            script_seconds_max,
             value_bytes_max,
             siblings_max,
             size,
@@ -422,6 +434,20 @@ mod tests {
         };
         let bytes =
             b"\x01\x85\x80\x80\x80\x80\x12\x01c\x02\x03\x06quorum\x06quorum\x02\x01\x01\x00\x80\x80\x40\x64\x3c";
+        assert_eq!(
+            (&to_bytes(1, &bucket)[..], from_bytes(1, bytes)),
+            (&bytes[..], Some(bucket))
+        );
+    }
+
+    #[test]
+    fn a_time_for_scripts_has_these_bytes_for_ever() {
+        let bucket = Bucket {
+            script_seconds_max: Some(30),
+            ..Bucket::consistent(BucketId(5), "c")
+        };
+        let bytes =
+            b"\x01\x85\x80\x80\x80\x80\x20\x01c\x02\x03\x06quorum\x06quorum\x02\x01\x01\x00\x80\x80\x40\x64\x1e";
         assert_eq!(
             (&to_bytes(1, &bucket)[..], from_bytes(1, bytes)),
             (&bytes[..], Some(bucket))

@@ -12,7 +12,7 @@ use torc_txn::LanguageId;
 pub use torc_txn::{Eviction, Size, Stored};
 
 use crate::base::id::BucketId;
-use crate::base::limits::{DATABASES_MAX, SIBLINGS_BYTES_MAX, SIBLINGS_MAX, VALUE_BYTES_MAX};
+use crate::base::limits::{DATABASES_MAX, SCRIPT_SECONDS, SIBLINGS_BYTES_MAX, SIBLINGS_MAX, VALUE_BYTES_MAX};
 use crate::base::time::Wall;
 use crate::model::quorum::QuorumSize;
 
@@ -177,6 +177,8 @@ pub struct Bucket {
     pub ttl_for: TtlFor,
     /// For how many seconds an etcd bucket keeps its history, if not for the usual time.
     pub history_seconds: Option<u64>,
+    /// For how many seconds a job may run in a consistent bucket, if longer than usual.
+    pub script_seconds_max: Option<u32>,
     /// Longest value, in bytes.
     pub value_bytes_max: u32,
     /// Most siblings that a client put may leave.
@@ -200,6 +202,13 @@ pub struct Bucket {
 }
 
 impl Bucket {
+    /// By how many milliseconds a job may run longer than usual.
+    #[must_use]
+    pub fn extra_job_ms(&self) -> u32 {
+        let seconds = self.script_seconds_max.unwrap_or_default();
+        seconds.saturating_sub(*SCRIPT_SECONDS.start()).saturating_mul(1_000)
+    }
+
     /// Most bytes of a key's siblings together: [`SIBLINGS_BYTES_MAX`], or two of the longest values if that is more.
     #[must_use]
     pub(crate) fn siblings_bytes_max(&self) -> u64 {
@@ -280,6 +289,7 @@ impl Bucket {
             ttl_seconds: None,
             ttl_for: TtlFor::Values,
             history_seconds: None,
+            script_seconds_max: None,
             value_bytes_max: VALUE_BYTES_MAX,
             siblings_max: SIBLINGS_MAX,
             size: Size::default(),

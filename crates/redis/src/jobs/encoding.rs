@@ -4,6 +4,8 @@
 //! body of a job:  only in a transaction: count, (key, revision)... | command...
 //! command:        count of words | word...
 //! ```
+//! In a pipeline, the command `torc.exec COUNT` makes a *nested* transaction of the next commands. The whole is one
+//! operation with one reply.
 
 use bytes::Bytes;
 use torc_txn::codec::{Reader, put_bytes, put_number};
@@ -18,7 +20,11 @@ use crate::jobs::language::Redis;
 use crate::limits::{PREFETCH_WORDS_MAX, WORDS_MAX};
 use crate::memcached;
 use crate::protocol::caller::Caller;
+use crate::protocol::number;
+use crate::protocol::reply::Reply;
 
+/// The name of the command that begins a nested transaction. Leaders of release 0.4 don't know it.
+pub const NESTED_EXEC: &str = "torc.exec";
 /// About how many keys a pipeline has.
 const USUAL_KEYS: usize = 16;
 
@@ -32,11 +38,11 @@ pub trait RedisJob {
     fn of(words: &[&[u8]]) -> Self;
     /// The watched keys of a transaction, each with the revision that `TORC.WATCH` answered.
     fn watched(&self) -> Vec<(Bytes, u64)>;
-    /// The words of each command.
+    /// The words of each command, with those that begin and make up nested transactions.
     fn commands(&self) -> impl Iterator<Item = Vec<Bytes>>;
     /// The name of each command.
     fn names(&self) -> impl Iterator<Item = &[u8]>;
-    /// The pipeline without its first `commands` commands.
+    /// The pipeline without its first `commands` commands. Here and below, a nested transaction counts as one.
     fn after(&self, commands: usize) -> Self;
     /// A pipeline of only those commands for whose index `is_wanted` is true.
     fn only(&self, is_wanted: impl Fn(usize) -> bool) -> Self;
@@ -80,7 +86,7 @@ impl RedisJob for Job {
 
     fn after(&self, commands: usize) -> Self {
         let rest = open(self, |_, _| {}).and_then(|mut reader| {
-            (0..commands).try_for_each(|_| skip_command(&mut reader))?;
+            (0..commands).try_for_each(|_| skip_operation(&mut reader))?;
             Some(reader.rest())
         });
         let mut writer = JobWriter::new(Redis::ID);
@@ -92,10 +98,10 @@ impl RedisJob for Job {
     }
 
     fn only(&self, is_wanted: impl Fn(usize) -> bool) -> Self {
-        let mut commands = Commands::new(self.body());
+        let mut operations = Operations::new(self.body());
         let mut writer = JobWriter::new(Redis::ID);
         let mut position = 0;
-        while let Some(command) = commands.read() {
+        while let Some(command) = operations.read(None) {
             if is_wanted(position) {
                 command.append_to(&mut writer);
             }
@@ -106,7 +112,42 @@ impl RedisJob for Job {
 
     fn count(&self) -> usize {
         let mut reader = open(self, |_, _| {});
-        std::iter::from_fn(|| skip_command(reader.as_mut()?)).count()
+        std::iter::from_fn(|| skip_operation(reader.as_mut()?)).count()
+    }
+}
+
+/// Pairs the replies of a job's commands with their names, and with their indexes in [`RedisJob::commands`]. A nested
+/// transaction gives its own reply first, and then those of its commands, unless it has failed as a whole.
+pub fn answered<'a>(job: &'a Job, replies: &'a [Reply]) -> impl Iterator<Item = (usize, &'a [u8], &'a Reply)> {
+    let mut reader = open(job, |_, _| {});
+    let mut replies = replies.iter();
+    let mut nested = [].iter();
+    let mut next_index = 0;
+    std::iter::from_fn(move || {
+        let reply = nested.next().or_else(|| replies.next())?;
+        let reader = reader.as_mut()?;
+        let index = next_index;
+        let (name, length) = skip_command(reader)?;
+        next_index += 1;
+        match reply {
+            Reply::Array(inner) if length > 0 => nested = inner.iter(),
+            _ => {
+                (0..length).try_for_each(|_| skip_command(reader).map(drop))?;
+                next_index += length;
+            }
+        }
+        Some((index, Caller::name_in(name), reply))
+    })
+}
+
+/// How many commands follow as a nested transaction; 0 if these words begin none.
+#[inline]
+pub(crate) fn nested_length(words: &[impl AsRef<[u8]>]) -> usize {
+    match words {
+        [name, count] if name.as_ref() == NESTED_EXEC.as_bytes() => {
+            number::integer(count.as_ref()).map_or(0, |count| count.clamp(0, WORDS_MAX as i64) as usize)
+        }
+        _ => 0,
     }
 }
 
@@ -119,7 +160,7 @@ pub(crate) fn commands_of(job: &Job) -> CommandReader<'_> {
 pub(crate) fn checked(job: Job) -> Option<Job> {
     let mut reader = open(&job, |_, _| {})?;
     while !reader.is_empty() {
-        skip_command(&mut reader)?;
+        skip_operation(&mut reader)?;
     }
     Some(job.declaring(first_key))
 }
@@ -146,6 +187,11 @@ fn key_range_of(reader: &mut Reader<'_>) -> Option<(i8, i8, i8)> {
 /// The first key of the first command, if it has a fixed position.
 fn first_key(job: &Job) -> Option<&[u8]> {
     let mut reader = open(job, |_, _| {})?;
+    let mut after_first = reader.clone();
+    if after_first.left().get(2..2 + NESTED_EXEC.len()) == Some(NESTED_EXEC.as_bytes()) {
+        skip_command(&mut after_first)?;
+        reader = after_first;
+    }
     let words = reader.number()?;
     let position = u64::try_from(key_range_of(&mut reader)?.0)
         .ok()
@@ -193,17 +239,16 @@ pub(crate) fn later_keys(job: &Job) -> Vec<&[u8]> {
 pub(crate) fn declare<'a>(job: &'a Job, visit: &mut dyn FnMut(&[&'a [u8]]) -> bool) -> Option<Job> {
     let mut keys = Vec::new();
     let mut may_write = false;
-    let mut commands = Commands::new(open(job, |key, _| keys.push(key))?);
-    while let Some(command) = commands.read() {
-        commands.add_keys(&command, &mut keys);
+    let mut operations = Operations::new(open(job, |key, _| keys.push(key))?);
+    while let Some(operation) = operations.read(Some(&mut keys)) {
         if !job.is_transaction() {
             if !visit(&keys) {
-                let left = command.encoded.len() + commands.reader.left().len();
+                let left = operation.encoded.len() + operations.reader.left().len();
                 return Some(job.without_last(left, may_write).declaring(first_key));
             }
             keys.clear();
         }
-        may_write |= command.may_write();
+        may_write |= operation.may_write;
     }
     if job.is_transaction() {
         visit(&keys);
@@ -216,80 +261,89 @@ pub(crate) fn declare<'a>(job: &'a Job, visit: &mut dyn FnMut(&[&'a [u8]]) -> bo
 /// Divides a pipeline into jobs that may run in parallel; `part_of` maps a command's keys to the index of its job. See
 /// [`Language::divide`].
 pub(crate) fn divide<'a>(job: &'a Job, part_of: &mut dyn FnMut(&[&'a [u8]]) -> Option<usize>) -> Vec<Job> {
-    let mut commands = Commands::new(job.body());
+    let mut operations = Operations::new(job.body());
     let mut keys = Vec::new();
     let mut parts = Vec::new();
-    while let Some(command) = commands.read().filter(|command| !command.computes_keys()) {
-        keys.clear();
-        commands.add_keys(&command, &mut keys);
+    while let Some(operation) = operations.read(Some(&mut keys)).filter(|it| !it.is_barrier) {
         let Some(part) = part_of(&keys) else { break };
         if part == parts.len() {
             parts.push(JobWriter::new(Redis::ID));
         }
-        command.append_to(&mut parts[part]);
+        operation.append_to(&mut parts[part]);
+        keys.clear();
     }
     (parts.into_iter().map(|part| part.finish().declaring(first_key))).collect()
 }
 
-/// Reads the commands of a job without copying them.
-struct Commands<'a> {
+/// Reads the operations of a job without copying them.
+struct Operations<'a> {
     reader: Reader<'a>,
     /// The words of the command that was read last.
     words: Vec<&'a [u8]>,
 }
 
-struct Command<'a> {
+/// A command, or a nested transaction.
+struct Operation<'a> {
     encoded: &'a [u8],
-    spec: Option<&'static Spec>,
+    may_write: bool,
+    /// It keeps its order with all other operations, since it is a transaction or may use keys that it does not name.
+    is_barrier: bool,
 }
 
-impl<'a> Commands<'a> {
+impl<'a> Operations<'a> {
     fn new(reader: Reader<'a>) -> Self {
         let words = Vec::new();
         Self { reader, words }
     }
 
-    fn read(&mut self) -> Option<Command<'a>> {
+    /// Reads the next operation, and adds the keys that it names to `keys`.
+    fn read(&mut self, mut keys: Option<&mut Vec<&'a [u8]>>) -> Option<Operation<'a>> {
         let left = self.reader.left();
+        let spec = self.read_command(keys.as_deref_mut())?;
+        let length = nested_length(&self.words);
+        let mut may_write = spec.is_some_and(Spec::may_write);
+        for _ in 0..length {
+            may_write |= self.read_command(keys.as_deref_mut())?.is_some_and(Spec::may_write);
+        }
+        let computes_keys = spec.is_some_and(|spec| spec.has(SCRIPT) || matches!(spec.name, "sort" | "sort_ro"));
+        Some(Operation {
+            encoded: &left[..left.len() - self.reader.left().len()],
+            may_write,
+            is_barrier: length > 0 || computes_keys,
+        })
+    }
+
+    fn read_command(&mut self, keys: Option<&mut Vec<&'a [u8]>>) -> Option<Option<&'static Spec>> {
         self.words.clear();
         for _ in 0..count(&mut self.reader)? {
             self.words.push(self.reader.slice()?);
         }
-        Some(Command {
-            encoded: &left[..left.len() - self.reader.left().len()],
-            spec: self.words.first().and_then(|name| find(Caller::name_in(name))),
-        })
-    }
-
-    /// Adds the keys that the last command names.
-    fn add_keys(&self, last: &Command<'_>, keys: &mut Vec<&'a [u8]>) {
-        let words = &self.words;
-        let Some(spec) = last.spec.filter(|spec| spec.takes(words.len())) else {
-            return;
-        };
-        if spec.keys == ONE && !are_movable(spec.name) {
-            keys.extend(words.get(1));
-        } else if spec.name.starts_with("torc.mc") {
-            keys.extend(memcached::keys_in(words[1]));
-        } else {
-            let positions = key_positions(spec.name, spec.keys, words).unwrap_or_default();
-            keys.extend(positions.into_iter().filter_map(|position| words.get(position)));
+        let spec = self.words.first().and_then(|name| find(Caller::name_in(name)));
+        if let Some((spec, keys)) = spec.zip(keys) {
+            add_keys(spec, &self.words, keys);
         }
+        Some(spec)
     }
 }
 
-impl Command<'_> {
-    fn may_write(&self) -> bool {
-        self.spec.is_some_and(Spec::may_write)
+/// Adds the keys that a command names.
+fn add_keys<'a>(spec: &Spec, words: &[&'a [u8]], keys: &mut Vec<&'a [u8]>) {
+    if !spec.takes(words.len()) {
+        return;
     }
-
-    /// True if the command may use keys that it does not name.
-    fn computes_keys(&self) -> bool {
-        (self.spec).is_some_and(|spec| spec.has(SCRIPT) || matches!(spec.name, "sort" | "sort_ro"))
+    if spec.keys == ONE && !are_movable(spec.name) {
+        keys.extend(words.get(1));
+    } else if spec.name.starts_with("torc.mc") {
+        keys.extend(memcached::keys_in(words[1]));
+    } else {
+        let positions = key_positions(spec.name, spec.keys, words).unwrap_or_default();
+        keys.extend(positions.into_iter().filter_map(|position| words.get(position)));
     }
+}
 
+impl Operation<'_> {
     fn append_to(&self, writer: &mut JobWriter) {
-        if self.may_write() {
+        if self.may_write {
             writer.set_may_write();
         }
         writer.out().extend_from_slice(self.encoded);
@@ -311,8 +365,22 @@ fn count(reader: &mut Reader<'_>) -> Option<u64> {
     reader.number().filter(|&count| count <= WORDS_MAX as u64)
 }
 
-fn skip_command(reader: &mut Reader<'_>) -> Option<()> {
-    (0..count(reader)?).try_for_each(|_| reader.slice().map(drop))
+/// Returns the command's name, and the length of the nested transaction that it begins.
+fn skip_command<'a>(reader: &mut Reader<'a>) -> Option<(&'a [u8], usize)> {
+    let words = count(reader)?;
+    let mut first = [&[][..]; 2];
+    for position in 0..words as usize {
+        let word = reader.slice()?;
+        if let Some(place) = first.get_mut(position) {
+            *place = word;
+        }
+    }
+    Some((first[0], if words == 2 { nested_length(&first) } else { 0 }))
+}
+
+fn skip_operation(reader: &mut Reader<'_>) -> Option<()> {
+    let (_, length) = skip_command(reader)?;
+    (0..length).try_for_each(|_| skip_command(reader).map(drop))
 }
 
 /// Builds a job. The caller keeps it within its [`JobLimits`](torc_txn::JobLimits) and `WORDS_MAX`.
@@ -320,6 +388,8 @@ fn skip_command(reader: &mut Reader<'_>) -> Option<()> {
 pub struct JobBuilder {
     writer: JobWriter,
     commands: usize,
+    /// The commands of nested transactions, beyond one for each.
+    nested: usize,
 }
 
 impl JobBuilder {
@@ -328,6 +398,7 @@ impl JobBuilder {
         Self {
             writer: JobWriter::new(Redis::ID),
             commands: 0,
+            nested: 0,
         }
     }
 
@@ -340,7 +411,11 @@ impl JobBuilder {
             put_bytes(writer.out(), key);
             put_number(writer.out(), *revision);
         }
-        Self { writer, commands: 0 }
+        Self {
+            writer,
+            commands: 0,
+            nested: 0,
+        }
     }
 
     /// Adds a command, its name first.
@@ -368,6 +443,18 @@ impl JobBuilder {
         self.commands += 1;
     }
 
+    /// Nests a transaction in this pipeline, where it counts as one command. It must have commands, and watch no keys.
+    pub fn push_transaction(&mut self, transaction: &Job) {
+        let length = transaction.count();
+        let commands = open(transaction, |_, _| panic!("a nested transaction watches no keys"));
+        self.push([NESTED_EXEC, itoa::Buffer::new().format(length)]);
+        self.writer.out().extend(commands.map_or(&[][..], |it| it.left()));
+        if transaction.may_write() {
+            self.writer.set_may_write();
+        }
+        self.nested += length - 1;
+    }
+
     /// Makes room for so many more bytes, so that a large job is not copied as it grows.
     pub fn reserve(&mut self, bytes: usize) {
         self.writer.out().reserve(bytes);
@@ -384,7 +471,8 @@ impl JobBuilder {
     }
 
     pub fn finish(self) -> Job {
-        self.writer.finish().declaring(first_key).counting(self.commands as u32)
+        let requests = (self.commands + self.nested) as u32;
+        self.writer.finish().declaring(first_key).counting(requests)
     }
 }
 

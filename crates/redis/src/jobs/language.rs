@@ -11,11 +11,12 @@ use crate::commands::collections::additions::Additions;
 use crate::commands::keys::scans;
 use crate::commands::table;
 use crate::dispatch;
+use crate::execution::command_reader::CommandReader;
 use crate::execution::tx::Tx;
 use crate::interpreter::Interpreter;
 use crate::jobs::encoding::{self, RedisJob};
-use crate::notifications::notify;
 use crate::memcached::delayed_flush;
+use crate::notifications::notify;
 use crate::protocol::caller::Caller;
 use crate::protocol::reply::{Encoder, Reply};
 use crate::protocol::word::Word;
@@ -93,11 +94,11 @@ impl Language for Redis {
             notify_of_deletions(&redis.tx(tx.clone()));
             Ok(SweepProgress::Done)
         });
-        let field_expiry = SweepTask::new("expiry of hash fields", async move |tx| {
         let redis = self.clone();
         let flush = SweepTask::new("delayed flush", async move |tx| {
             delayed_flush::sweep(&redis.tx(tx.clone())).await
         });
+        let field_expiry = SweepTask::new("expiry of hash fields", async move |tx| {
             let tx = self.tx(tx.clone());
             let progress = field_expiry::sweep(&tx).await?;
             notify_of_deletions(&tx);
@@ -138,7 +139,10 @@ async fn pipeline(tx: &Tx, job: &Job) -> torc_txn::Result<()> {
         } else if !commands.read(&mut words) {
             return Ok(());
         }
-        if may_gather
+        if let length @ 1.. = encoding::nested_length(&words) {
+            tx.is_single_command.set(false);
+            Box::pin(run_as_one(tx, &mut encoder, &mut commands, length)).await?;
+        } else if may_gather
             && !tx.has_events()
             && let Some(additions) = Additions::gather(tx, &mut words, &mut commands)
         {
@@ -168,25 +172,40 @@ async fn transaction(tx: &Tx, job: &Job) -> torc_txn::Result<()> {
             return answer(tx, &mut encoder, &Reply::NilArray, 0);
         }
     }
+    run_as_one(tx, &mut encoder, &mut encoding::commands_of(job), job.count()).await
+}
+
+/// Runs the next `length` commands as a transaction, which has one reply.
+async fn run_as_one(
+    tx: &Tx,
+    encoder: &mut Encoder,
+    commands: &mut CommandReader<'_>,
+    length: usize,
+) -> torc_txn::Result<()> {
+    let mut words = Vec::new();
     // A full disk or bucket refuses the whole transaction. Otherwise one that moves data would delete it at the source
     // and fail to add it at the target.
     if let Err(full) = tx.check_room() {
-        for words in job.commands() {
+        let mut ahead = commands.clone();
+        let mut is_refused = false;
+        for _ in 0..length {
+            ahead.read(&mut words);
             tx.work(1 + words.len() / 16).await;
-            if dispatch::admit(tx, &words).is_err_and(|error| error == full) {
-                return answer(tx, &mut encoder, &full.into(), 0);
-            }
+            is_refused |= dispatch::admit(tx, &words).is_err_and(|error| error == full);
+        }
+        if is_refused {
+            *commands = ahead;
+            return answer(tx, encoder, &full.into(), 0);
         }
     }
     tx.reply(|out, _| {
-        encoder.begin_array(out, job.count());
+        encoder.begin_array(out, length);
         true
     })?;
-    let mut commands = encoding::commands_of(job);
-    let mut words = Vec::new();
-    while commands.read(&mut words) {
+    for _ in 0..length {
+        commands.read(&mut words);
         tx.begin(&mut words);
-        answer(tx, &mut encoder, &dispatch::call(tx, &words).await, 1)?;
+        answer(tx, encoder, &dispatch::call(tx, &words).await, 1)?;
     }
     Ok(())
 }

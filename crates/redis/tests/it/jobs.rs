@@ -190,3 +190,51 @@ fn jobs_and_records_keep_their_bytes() {
         ]
     );
 }
+
+/// A pipeline of commands, and of transactions in brackets.
+fn nesting(operations: &str) -> torc_redis::Job {
+    let mut builder = torc_redis::JobBuilder::pipeline();
+    for operation in operations.split(" | ") {
+        match operation.strip_prefix('[') {
+            Some(commands) => builder.push_transaction(&transaction(commands.trim_end_matches(']'))),
+            None => builder.push(Vec::from_iter(operation.split(' '))),
+        }
+    }
+    builder.finish()
+}
+
+#[test]
+fn a_nested_transaction_is_one_operation_of_its_pipeline() {
+    let job = nesting("[incr a; incr b] | get a | [get a; get b] | [incr a]");
+    assert_eq!((job.count(), job.requests(), job.first_key()), (4, 6, Some("a".into())));
+    let mut memory = Memory::new(None);
+    assert_eq!(shown(&memory.replies(&job)), "[1 1] 1 [1 1] [2]");
+    assert_eq!(shown(&memory.replies(&job.after(3))), "[3]");
+    assert!(job.only(|at| at == 3).may_write() && !job.only(|at| at == 2).may_write());
+}
+
+#[test]
+fn an_abort_takes_all_of_a_nested_transaction_or_nothing() {
+    let job = nesting("[incr a; incr b] | [incr c; incr d; incr e]");
+    let mut outcomes = std::collections::BTreeSet::new();
+    for steps in 0..12 {
+        let mut memory = Memory::new(None);
+        ask(&mut memory, "mset a 0 b 0 c 0 d 0 e 0");
+        memory.change_leader();
+        memory.abort_after = Some(steps);
+        memory.call(&job);
+        memory.abort_after = None;
+        outcomes.insert(ask(&mut memory, "mget a b c d e"));
+    }
+    assert_eq!(Vec::from_iter(outcomes), ["[0 0 0 0 0]", "[1 1 0 0 0]", "[1 1 1 1 1]"]);
+}
+
+#[test]
+fn a_full_disk_refuses_a_nested_transaction_whole_and_the_pipeline_goes_on() {
+    let mut memory = Memory::new(None);
+    ask(&mut memory, "mset a 1 b 2");
+    memory.context.is_full = true;
+    let replies = memory.replies(&nesting("[del a; set c 1; del b] | [mget a b; del a]"));
+    assert!(matches!(replies[0], Reply::Error(_)));
+    assert_eq!(shown(&replies[1..]), "[[1 2] 1]");
+}

@@ -56,6 +56,7 @@ mod redis_counts;
 mod redis_databases;
 mod redis_discovery;
 mod redis_grants;
+mod redis_jobs;
 mod redis_sizes;
 mod redis_tools;
 mod redis_waits;

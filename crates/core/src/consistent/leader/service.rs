@@ -81,6 +81,8 @@ struct Running {
     /// `None` for the expiry sweep.
     queued: Option<QueuedCall>,
     deadline: Time,
+    /// For how many milliseconds the job may run.
+    limit_ms: u64,
     state: State,
     /// The records that the job will probably read, that the table lacks, and that the store is not loading yet.
     ahead: Vec<RecordKey>,
@@ -232,7 +234,7 @@ impl Service {
 
     /// True if the running job began at least [`LONG_JOB_MS`] ago.
     pub(crate) fn is_in_long_job(&self, now: Time) -> bool {
-        let is_long = |running: &Running| running.deadline <= now.plus_ms(JOB_MS_MAX - LONG_JOB_MS);
+        let is_long = |running: &Running| running.deadline <= now.plus_ms(running.limit_ms - LONG_JOB_MS);
         self.running.as_ref().is_some_and(is_long)
     }
 
@@ -288,7 +290,8 @@ impl Service {
         if site.now.time >= running.deadline {
             given = Given::Nothing;
             running.deadline = Time::NEVER;
-            self.database.abort(Error::Stopped { after_ms: JOB_MS_MAX });
+            let after_ms = running.limit_ms;
+            self.database.abort(Error::Stopped { after_ms });
         }
         if let Some((key, storage)) = running.loaded.take().zip(storage.as_deref_mut()) {
             storage.forget(&key);
@@ -368,6 +371,7 @@ impl Service {
             majority_has_room: !self.disk_shortage.has_lasted(now),
             ..job_context(raft_log, site)?
         };
+        let limit_ms = JOB_MS_MAX + queued.as_ref().map_or(0, |_| context.extra_job_ms.into());
         let is_of_coordinator = queued
             .as_ref()
             .is_some_and(|queued| queued.job.language() == GROUP_LANGUAGE);
@@ -392,8 +396,9 @@ impl Service {
             deadline: if is_of_coordinator {
                 Time::NEVER
             } else {
-                now.plus_ms(JOB_MS_MAX)
+                now.plus_ms(limit_ms)
             },
+            limit_ms,
             state: State::Ready(Given::Nothing),
         })
     }

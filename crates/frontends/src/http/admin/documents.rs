@@ -61,6 +61,7 @@ impl BucketView {
             ttl: bucket.ttl_seconds,
             ttl_for: (bucket.ttl_for == TtlFor::All).then_some(TtlScope::All),
             history: bucket.history_seconds,
+            script_seconds_max: bucket.script_seconds_max,
             value_bytes_max: bucket.value_bytes_max,
             siblings_max: bucket.siblings_max,
             api: (bucket.api == Api::Etcd).then_some(BucketApi::Etcd),

@@ -51,6 +51,9 @@ pub struct BucketView {
     /// Seconds for which an etcd bucket keeps its history. It is left out for the default, a day.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub history: Option<u64>,
+    /// Seconds for which a script may run in a consistent bucket. It is left out for the default, 4.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub script_seconds_max: Option<u32>,
     /// Longest value.
     pub value_bytes_max: u32,
     /// Most siblings that a put may leave.
@@ -197,6 +200,9 @@ pub struct BucketSettings {
     /// Seconds for which an etcd bucket keeps its history. Null is the default, a day.
     #[serde(deserialize_with = "given", skip_serializing_if = "Option::is_none")]
     pub history: Option<Ttl>,
+    /// Seconds for which a script may run in a consistent bucket.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub script_seconds_max: Option<u32>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub value_bytes_max: Option<u32>,
     #[serde(skip_serializing_if = "Option::is_none")]

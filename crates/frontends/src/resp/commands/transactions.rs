@@ -13,7 +13,7 @@ use torc_redis::{Job, JobBuilder, RedisJob};
 use crate::resp::access;
 use crate::resp::commands::all;
 use crate::resp::commands::call::{Call, CommandPlan};
-use crate::resp::consistent::job::{JobPurpose, JobRun};
+use crate::resp::consistent::job::{JobPurpose, JobRun, extra_ms_of};
 use crate::resp::host::Host;
 use crate::resp::session::Session;
 use crate::resp::session::choice::BucketChoice;
@@ -137,6 +137,9 @@ pub(crate) fn queue(
             )));
         }
         transaction.commands.push_back(owned);
+        let has_keys = spec.has(DATA) && (spec.keys.0 > 0 || torc_redis::are_movable(spec.name));
+        transaction.needs_own_job |= !has_keys && !spec.has(IN_JOB);
+        transaction.may_publish |= spec.has(SCRIPT) || spec.has(IN_JOB);
         if let Some(checked) = &mut transaction.checked
             && let Some(choice) = choice.filter(|choice| choice.check(catalog).is_ok())
         {
@@ -214,6 +217,7 @@ fn as_job(
     let count = transaction.commands.len();
     builder.reserve((transaction.words_bytes + FRAMING_BYTES_EXPECTED * count).min(limits.job_bytes));
     let mut own = Vec::new();
+    let mut extra_ms = 0;
     for (at, command) in transaction.commands.into_iter().enumerate() {
         let args = command.args();
         let Some(spec) = all::find(args.at(0)).filter(|spec| spec.has(DATA) || spec.has(IN_JOB)) else {
@@ -226,6 +230,7 @@ fn as_job(
             .then(|| access::caller(name, call.session.selected(), call.host))
             .transpose();
         builder.push_for(caller.map_err(|why| aborted(&why))?.flatten().as_ref(), args.words());
+        extra_ms = extra_ms.max(extra_ms_of(spec, bucket, call.host));
         if builder.bytes() > limits.job_bytes {
             break;
         }
@@ -245,6 +250,7 @@ fn as_job(
     };
     Ok(CommandPlan::Job(JobRun {
         reply_bytes_min,
+        extra_ms,
         ..JobRun::new(bucket, builder.finish(), purpose)
     }))
 }

@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use bytes::Bytes;
 use torc_core::base::id::BucketId;
-use torc_redis::{RedisJob, Reply};
+use torc_redis::{NESTED_EXEC, RedisJob, Reply};
 
 use super::Connection;
 use crate::requests::{Operation, Verdict};
@@ -151,6 +151,14 @@ impl Session {
         self.count(spec, time_us, ReplyKind::of_reply(spec, reply), host, shown);
     }
 
+    /// Counts a command of the connection's own that has its reply at once.
+    #[inline]
+    pub(super) fn count_replied(&mut self, spec: &CommandSpec, args: Args<'_>, reply: &[u8], host: &dyn Host) {
+        let bucket = self.last_bucket();
+        let shown = || (bucket, SlowCommand::shown(args.words(), args.len()));
+        self.count(spec, 0, ReplyKind::of_bytes(spec, reply), host, shown);
+    }
+
     fn count_calls(&mut self, replies: &[Reply]) {
         for reply in replies {
             self.count_request(Operation::Call, verdict_of(reply));
@@ -159,19 +167,17 @@ impl Session {
 
     /// Counts the commands of a job that have these replies.
     pub(super) fn count_job(&mut self, run: &JobRun, replies: &[Reply], host: &dyn Host) {
-        match (&run.purpose, &replies[0]) {
-            (JobPurpose::Pin(_), Reply::Array(_)) => {}
-            (_, Reply::Array(inner)) if run.job.is_transaction() => self.count_calls(inner),
-            _ => self.count_calls(replies),
-        }
         let replies = match (&run.purpose, &replies[0]) {
-            (JobPurpose::Watch(_), _) => return,
+            (JobPurpose::Watch(_), _) => return self.count_calls(replies),
             // The job that only resolves XREAD's `$` to ids is not counted: unless it has failed, the XREAD itself
             // comes next.
-            (JobPurpose::Pin(_), Reply::Error(line)) => return self.shared.statistics.record_error(line),
+            (JobPurpose::Pin(_), Reply::Error(line)) => {
+                self.count_calls(replies);
+                return self.shared.statistics.record_error(line);
+            }
             (JobPurpose::Pin(_), _) => return,
             (_, Reply::Array(inner)) if run.job.is_transaction() => inner,
-            _ if run.job.is_transaction() => return,
+            _ if run.job.is_transaction() => return self.count_calls(replies),
             _ => replies,
         };
         // A blocking command counts as taking no time, since its wait is no slowness.
@@ -182,7 +188,15 @@ impl Session {
         };
         let mut commands = run.job.commands();
         let mut passed = 0;
-        for (at, (name, reply)) in run.job.names().zip(replies).enumerate() {
+        for (at, name, reply) in torc_redis::answered(&run.job, replies) {
+            let is_exec = name == NESTED_EXEC.as_bytes();
+            if !(is_exec && matches!(reply, Reply::Array(_))) {
+                self.count_request(Operation::Call, verdict_of(reply));
+            }
+            if is_exec && let Some(spec) = all::find(b"exec") {
+                let shown = || (Some(run.bucket), vec![b"EXEC".to_vec()]);
+                self.count(spec, time_us, ReplyKind::of_reply(spec, reply), host, shown);
+            }
             let Some(spec) = all::find(name) else { continue };
             self.count(spec, time_us, ReplyKind::of_reply(spec, reply), host, || {
                 let words = commands
@@ -241,9 +255,7 @@ impl Connection {
         if let Some(operation) = operation {
             self.session.count_request(operation, verdict_on(reply));
         }
-        let shown = || (bucket, SlowCommand::shown(args.words(), args.len()));
-        self.session
-            .count(spec, 0, ReplyKind::of_bytes(spec, reply), host, shown);
+        self.session.count_replied(spec, args, reply, host);
     }
 
     /// Counts a command that is refused before it has begun.

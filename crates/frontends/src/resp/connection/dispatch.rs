@@ -100,7 +100,7 @@ impl Connection {
             return match transactions::queue(permit, spec, args, &mut self.session, host) {
                 Ok(()) => {
                     self.show_to_monitors(spec, args, host);
-                    self.answer(|writer| writer.simple("QUEUED"));
+                    self.answer_within_batch(b"+QUEUED\r\n");
                 }
                 Err(refused) => self.refuse_before_start(&refused),
             };
@@ -115,6 +115,9 @@ impl Connection {
         {
             self.show_to_monitors(spec, args, host);
             return self.add_to_batch(permit, bucket, spec, args, bytes, host);
+        }
+        if spec.is_own() && self.joins_batch(spec, args, bytes, host) {
+            return;
         }
         self.close_batch();
         // Revoking a user's key closes the connections that use it now, so nothing of an earlier user may be left
@@ -139,7 +142,7 @@ impl Connection {
     }
 
     #[inline]
-    fn show_to_monitors(&mut self, spec: &CommandSpec, args: Args<'_>, host: &dyn Host) {
+    pub(super) fn show_to_monitors(&mut self, spec: &CommandSpec, args: Args<'_>, host: &dyn Host) {
         if self.session.channels.is_monitored() {
             self.show_if_new(spec, args, host);
         }

@@ -1,38 +1,29 @@
-//! Pipelining for consistent buckets: batches a connection's commands into *jobs*, which the leader runs. At most one
-//! job is in flight, and commands that arrive meanwhile form the next. A job starts after all earlier commands and
-//! before all later ones, so its replies go straight to the output, even if several Raft groups of a split bucket share
-//! the work.
+//! Submits a connection's *jobs*, the batches of commands that a consistent bucket's leader runs, and writes their
+//! replies. At most one job is in flight. It starts after all earlier commands and before all later ones, so its
+//! replies go straight to the output, even if several Raft groups of a split bucket share the work.
 //!
 //! The reply to a committed write is never dropped. So a job reserves memory for its replies before it starts, and the
 //! leader rolls back a command whose reply needs more. That command is resubmitted with a larger reservation, or
 //! refused if the memory budget has none.
 
 use bytes::Bytes;
-use torc_core::access::Permit;
-use torc_core::base::id::BucketId;
-use torc_core::base::time::Wall;
 use torc_core::model::command::Command;
 use torc_core::model::outcome::{Cause, Certainty, Failure, Outcome};
-use torc_redis::{Caller, JobBuilder, JobLimits, RedisJob, Reply};
+use torc_redis::{JobLimits, RedisJob, Reply};
 
 use super::Connection;
 use super::backlog::{CommandBacklog, Step};
 use super::memory::SHORT_REPLY_BYTES;
-use crate::resp::access;
 use crate::resp::answer::Answer;
 use crate::resp::consistent::early_replies::MISFIT;
 use crate::resp::consistent::job::{DIVIDED_BYTES_MAX, JobPurpose, JobRun};
 use crate::resp::host::{Host, Ticket};
 use crate::resp::mailbox::ClientOrder;
 use crate::resp::pipeline::{OrderingKey, PendingCommands, PendingState, ReplyLength};
-use crate::resp::table::{BLOCKING, CommandSpec, SCRIPT};
-use crate::resp::wire::args::{Args, OwnedArgs};
-use crate::resp::wire::refused::{Refused, of_failure};
+use crate::resp::wire::args::OwnedArgs;
+use crate::resp::wire::refused::of_failure;
 use crate::resp::wire::writer::{Protocol, Writer};
 
-/// The limits of one batch. Other clients of the bucket wait while its job runs.
-const BATCH_BYTES_MAX: usize = 256 << 10;
-const BATCH_COMMANDS_MAX: usize = 1_024;
 /// No job starts while the client has more than this to read: the replies to a pipeline must not pile up.
 const UNREAD_BYTES_MAX: usize = 256 << 10;
 /// The reply budget that a job asks for after a smaller one was not enough. The last two hold any reply under
@@ -41,17 +32,6 @@ const REPLY_LIMITS: [usize; 5] = [256 << 10, 2 << 20, 8 << 20, 32 << 20, JobLimi
 /// The groups that run a pipeline in parallel share this multiple of the usual reply budget, because their shares are
 /// rounded down and their replies differ in length.
 const DIVIDED_FACTOR: usize = 4;
-
-/// The commands collected for the next job. They come after all pending commands.
-#[derive(Debug)]
-pub(super) struct JobBatch {
-    bucket: BucketId,
-    builder: JobBuilder,
-    came_at: Wall,
-    since_us: u64,
-    is_stale: bool,
-    by_key: bool,
-}
 
 impl Connection {
     /// True while a blocking command waits for its outcome.
@@ -135,76 +115,10 @@ impl Connection {
         self.held_bytes_max.saturating_sub(self.held_bytes())
     }
 
-    /// Adds a command of `bytes` bytes to the next job. A command that may block gets a job of its own.
-    pub(super) fn add_to_batch(
-        &mut self,
-        _: Permit,
-        bucket: BucketId,
-        spec: &CommandSpec,
-        args: Args<'_>,
-        bytes: usize,
-        host: &dyn Host,
-    ) {
-        let caller = spec
-            .has(SCRIPT)
-            .then(|| access::caller(self.session.bucket_name(host.catalog()), self.session.selected(), host));
-        let caller = match caller.transpose() {
-            Ok(caller) => caller.flatten(),
-            Err(refused) => return self.refuse(&refused),
-        };
-        let bytes = bytes + caller.as_ref().map_or(0, Caller::bytes);
-        if bytes > JobLimits::SMALL.job_bytes && bytes > host.job_limits().job_bytes {
-            return self.refuse(&Refused::job_too_large("command", host.job_limits()));
-        }
-        if self.session.reads_stale && spec.may_write() {
-            // A write ends READONLY. Close the batch of stale reads first, because the commands that follow must not be
-            // stale.
-            self.close_batch();
-            self.session.reads_stale = false;
-        }
-        if spec.has(BLOCKING)
-            && let Some(run) = JobRun::blocking(bucket, args)
-        {
-            self.close_batch();
-            return self.push_job(run);
-        }
-        let is_full = self.batch_bytes() + bytes > BATCH_BYTES_MAX;
-        let fits = |next: &JobBatch| next.bucket == bucket && next.builder.commands() < BATCH_COMMANDS_MAX;
-        if is_full || !self.batch.as_ref().is_none_or(fits) {
-            self.close_batch();
-        }
-        let next = self.batch.get_or_insert_with(|| JobBatch {
-            bucket,
-            builder: JobBuilder::pipeline(),
-            came_at: host.now(),
-            since_us: host.time_us(),
-            is_stale: self.session.reads_stale,
-            by_key: self.session.pipelines_by_key(host.catalog()),
-        });
-        next.builder.push_for(caller.as_ref(), args.words());
-    }
-
-    pub(super) fn batch_bytes(&self) -> usize {
-        self.batch.as_ref().map_or(0, |next| next.builder.bytes())
-    }
-
-    /// Turns the batch into a pending job. This must happen before any later command is answered or becomes pending.
-    pub(super) fn close_batch(&mut self) {
-        if let Some(next) = self.batch.take() {
-            let purpose = JobPurpose::Pipeline(next.builder.commands());
-            self.push_job(JobRun {
-                came_at: Some(next.came_at),
-                since_us: next.since_us,
-                is_stale: next.is_stale,
-                by_key: next.by_key,
-                ..JobRun::new(next.bucket, next.builder.finish(), purpose)
-            });
-        }
-    }
-
     pub(super) fn push_job(&mut self, run: JobRun) {
-        if matches!(run.purpose, JobPurpose::Mixed(_)) {
-            // The connection's own commands in the transaction come before those that follow EXEC.
+        if matches!(run.purpose, JobPurpose::Mixed(_) | JobPurpose::Watch(_)) {
+            // The connection's own commands in a transaction come before those that follow EXEC, and EXEC needs the
+            // revisions that WATCH brings.
             self.backlog.push_front(Step::Wait);
         }
         self.push(
@@ -258,7 +172,7 @@ impl Connection {
 
     /// Handles a job that did nothing because the reply to its first command did not fit. Returns the job to submit
     /// next.
-    fn on_reply_too_long(&mut self, mut run: JobRun, protocol: Protocol, host: &dyn Host) -> Option<JobRun> {
+    fn on_reply_too_long(&mut self, mut run: JobRun, protocol: Protocol, host: &mut dyn Host) -> Option<JobRun> {
         let limits = host.job_limits();
         let had = run.job.replies_bytes_max();
         let left = self.bytes_left().saturating_sub(run.held_bytes());
@@ -298,7 +212,13 @@ impl Connection {
     }
 
     /// Writes the client's replies. Returns the job that must follow at the same position in the pipeline.
-    fn on_replies(&mut self, run: JobRun, replies: &[Reply], protocol: Protocol, host: &dyn Host) -> Option<JobRun> {
+    fn on_replies(
+        &mut self,
+        mut run: JobRun,
+        replies: &[Reply],
+        protocol: Protocol,
+        host: &mut dyn Host,
+    ) -> Option<JobRun> {
         // A blocking command such as BLPOP was resubmitted with memory for a long element, but another client has taken
         // that element. So the command gives up the reservation and blocks again.
         if matches!(replies[0], Reply::Nil | Reply::NilArray) && run.wait_ms > 0 && run.reply_bytes_min > 0 {
@@ -319,6 +239,10 @@ impl Connection {
                             protocol,
                         }
                         .reply(reply),
+                    }
+                    run.interleaved.on_reply();
+                    while let Some(own) = run.interleaved.take_due() {
+                        self.write_interleaved(own, protocol, host);
                     }
                 }
                 let left = due - replies.len();

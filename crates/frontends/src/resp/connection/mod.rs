@@ -3,11 +3,12 @@
 //! connection takes no more input.
 //!
 //! Each call of `receive` or `on_outcome` is one *turn* of the connection on its thread. The *host* is the node that
-//! serves it. Commands for a consistent bucket are batched into *jobs* for its leader (`jobs.rs`). A *barrier* is a
+//! serves it. Commands for a consistent bucket are batched into *jobs* for its leader (`batch.rs`). A *barrier* is a
 //! command that waits for all earlier ones, and that all later ones wait for (`resp/pipeline.rs`).
 
 mod admission;
 mod backlog;
+mod batch;
 mod client_reply;
 mod counting;
 mod dispatch;
@@ -44,7 +45,7 @@ use crate::resp::session::shared::Shared;
 use crate::resp::wire::parser::Parser;
 use crate::resp::wire::writer::{Protocol, Writer};
 use backlog::{CommandBacklog, Step};
-use jobs::JobBatch;
+use batch::JobBatch;
 use overflow::Overflow;
 use reading::CommandSize;
 use reply_size::ReplySize;

@@ -10,6 +10,9 @@ use torc_core::model::command::{Call, Options};
 use torc_redis::{Job, JobBuilder};
 
 use crate::resp::consistent::early_replies::EarlyReplies;
+use crate::resp::consistent::interleaved::Interleaved;
+use crate::resp::host::Host;
+use crate::resp::table::{CommandSpec, SCRIPT};
 use crate::resp::wire::args::{Args, OwnedArgs};
 
 /// A job with less time left is not sent to the leader. Its client then learns that it was not applied, instead of that
@@ -27,6 +30,8 @@ pub(crate) struct JobRun {
     pub job: Job,
     /// How long the job's only command may block; 0 for all other jobs.
     pub wait_ms: u64,
+    /// By how much the deadline is later than usual, because the job has a script that may run for long.
+    pub extra_ms: u32,
     /// When the job's first command arrived.
     pub came_at: Option<Wall>,
     /// The arrival time for the statistics, by [`Host::time_us`](crate::resp::Host::time_us).
@@ -42,6 +47,7 @@ pub(crate) struct JobRun {
     pub by_key: bool,
     /// Replies that have come before those of earlier commands.
     pub early: EarlyReplies,
+    pub interleaved: Interleaved,
 }
 
 /// What becomes of a job's replies.
@@ -59,6 +65,15 @@ pub(crate) enum JobPurpose {
     Pin(OwnedArgs),
 }
 
+/// The [`JobRun::extra_ms`] that a command needs.
+#[inline]
+pub(crate) fn extra_ms_of(spec: &CommandSpec, bucket: BucketId, host: &dyn Host) -> u32 {
+    if !spec.has(SCRIPT) {
+        return 0;
+    }
+    host.catalog().bucket(bucket).map_or(0, |bucket| bucket.extra_job_ms())
+}
+
 impl JobRun {
     /// A job that does not block.
     pub(crate) fn new(bucket: BucketId, job: Job, purpose: JobPurpose) -> Self {
@@ -66,6 +81,7 @@ impl JobRun {
             bucket,
             job,
             wait_ms: 0,
+            extra_ms: 0,
             came_at: None,
             since_us: 0,
             since: None,
@@ -74,6 +90,7 @@ impl JobRun {
             is_stale: false,
             by_key: false,
             early: EarlyReplies::default(),
+            interleaved: Interleaved::default(),
         }
     }
 
@@ -117,7 +134,8 @@ impl JobRun {
         } else {
             None
         };
-        let left_ms = u64::from(TIMEOUT_MS_REDIS).saturating_sub(came_at.map_or(0, |at| now.0.saturating_sub(at.0)));
+        let timeout_ms = u64::from(TIMEOUT_MS_REDIS + self.extra_ms);
+        let left_ms = timeout_ms.saturating_sub(came_at.map_or(0, |at| now.0.saturating_sub(at.0)));
         let mut job = self.early.unanswered(&self.job);
         if self.since.is_some() {
             // The first attempt has counted all commands.
@@ -153,7 +171,7 @@ impl JobRun {
     /// The memory of the job, its early replies and the arguments that it keeps.
     pub(crate) fn held_bytes(&self) -> usize {
         let beside = match &self.purpose {
-            JobPurpose::Pipeline(_) => 0,
+            JobPurpose::Pipeline(_) => self.interleaved.bytes,
             JobPurpose::Mixed(own) => {
                 size_of_val(&own[..]) + own.iter().flatten().map(OwnedArgs::weight).sum::<usize>()
             }

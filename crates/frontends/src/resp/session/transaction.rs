@@ -23,6 +23,11 @@ pub(crate) struct Transaction {
     pub words_bytes: usize,
     /// True if a command was refused, so that EXEC will be too.
     pub is_refused: bool,
+    /// True if it has a command of the connection's own, or one without keys, which may concern all groups of a split
+    /// bucket. Only a job that is a transaction as a whole runs those atomically.
+    pub needs_own_job: bool,
+    /// True if it has a script or a PUBLISH.
+    pub may_publish: bool,
     /// `None` at an unsecured node.
     pub checked: Option<Box<Checked>>,
 }

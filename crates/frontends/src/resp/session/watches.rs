@@ -27,6 +27,11 @@ impl Watches {
         self.bytes
     }
 
+    /// True if EXEC has nothing to check.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.bucket.is_none() && !self.has_failed
+    }
+
     /// True if the keys of this WATCH fit.
     pub(crate) fn has_room_for(&self, watch: Args<'_>) -> bool {
         self.bytes + watch.words().skip(1).map(|key| KEY_BYTES + key.len()).sum::<usize>() <= WATCHED_BYTES_MAX

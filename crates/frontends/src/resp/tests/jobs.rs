@@ -8,7 +8,7 @@ use torc_redis::{Job, JobLimits, RedisJob, RedisReplies, Replies, Reply};
 use super::node::{Client, command};
 use crate::resp::host::{Host, Ticket};
 
-fn client() -> Client {
+pub(super) fn client() -> Client {
     let mut client = Client::new();
     client.script("SELECT 1 => +OK");
     client
@@ -27,12 +27,12 @@ fn calls(client: &Client) -> Vec<&Call> {
         .collect()
 }
 
-fn sizes(client: &Client) -> Vec<usize> {
+pub(super) fn sizes(client: &Client) -> Vec<usize> {
     calls(client).iter().map(|call| call.job.count()).collect()
 }
 
 /// The answers to commands that are sent at once, with `|` for each line end.
-fn pipeline(client: &mut Client, commands: &str) -> String {
+pub(super) fn pipeline(client: &mut Client, commands: &str) -> String {
     let encoded = |line: &str| command(&line.split(' ').map(str::as_bytes).collect::<Vec<_>>());
     client.give(&commands.split("; ").flat_map(encoded).collect::<Vec<u8>>());
     client.settle();
@@ -40,12 +40,12 @@ fn pipeline(client: &mut Client, commands: &str) -> String {
 }
 
 /// The job under way gets this outcome instead of its own.
-fn answer(client: &mut Client, outcome: Outcome) {
+pub(super) fn answer(client: &mut Client, outcome: Outcome) {
     let (ticket, _) = client.world.run_one().expect("a job is under way");
     client.connection.on_outcome(ticket, outcome, &mut client.world);
 }
 
-fn late(certainty: Certainty) -> Outcome {
+pub(super) fn late(certainty: Certainty) -> Outcome {
     let cause = Cause::Deadline {
         needed: 2,
         answered: 1,
@@ -65,7 +65,7 @@ fn commands_gather_while_one_job_is_under_way() {
         pipeline(&mut client, "PING; GET n; GET; SELECT 0; GET n"),
         ":1|:2|:3|:4|:5|:6|:7|:8|+PONG|$1|8|-ERR wrong number of arguments for 'get' command|+OK|$-1|"
     );
-    assert_eq!(sizes(&client), [2, 6, 1]);
+    assert_eq!(sizes(&client), [2, 7]);
 }
 
 #[test]

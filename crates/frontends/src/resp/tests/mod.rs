@@ -1,6 +1,7 @@
 //! Tests of the Redis frontend, against a whole node with an in-memory store: what a client sends, and what it gets.
 
 mod access;
+mod batches;
 mod discovery;
 mod docs;
 mod hash_scans;

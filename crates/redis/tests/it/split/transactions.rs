@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use torc_redis::{JobBuilder, JobLimits};
+use torc_txn::groups::{Needs, Route};
 
 use super::Bucket;
 use crate::lines::{ask, job, shown};
@@ -23,6 +24,26 @@ fn an_absent_key_counts_as_changed_only_if_it_was_deleted_itself() {
             assert_eq!(reply, expected, "{changed} was deleted before {commands}");
         }
     }
+}
+
+#[test]
+fn a_nested_transaction_is_routed_by_all_its_keys() {
+    let mut bucket = Bucket::of_two_groups();
+    let languages = torc_redis::Redis::default().into();
+    let nesting = |transactions: &[&str]| {
+        let mut builder = JobBuilder::pipeline();
+        (transactions.iter()).for_each(|it| builder.push_transaction(&crate::lines::transaction(it)));
+        builder.finish()
+    };
+    let mut cut = nesting(&["INCR b; INCR c", "INCR b", "INCR c; INCR a", "INCR b"]);
+    assert!(bucket.map.divide(&languages, &cut).is_empty());
+    let route = bucket.map.route(&languages, &mut cut, &Needs::default());
+    assert!(matches!(route, Route::Group(0)));
+    assert_eq!(shown(&bucket.groups[0].replies(&cut)), "[1 1] [2]");
+    let mut spread = nesting(&["INCR c; INCR a", "INCR b"]);
+    let route = bucket.map.route(&languages, &mut spread, &Needs::default());
+    assert!(matches!(route, Route::Transaction));
+    assert_eq!(bucket.run(spread, |_| {}), "[2 1]");
 }
 
 #[test]

@@ -204,6 +204,7 @@ fn is_as_listed(bucket: &Bucket, listed: &Bucket) -> bool {
         restore: bucket.restore,
         ttl_for: bucket.ttl_for,
         history_seconds: bucket.history_seconds,
+        script_seconds_max: bucket.script_seconds_max,
         requests_max: bucket.requests_max,
         pipeline_order: bucket.pipeline_order,
         ..listed.clone()

@@ -107,6 +107,12 @@ impl Call {
         if let Shape::Watch = self.shape {
             job.push(["TORC.WATCH", &self.commands[0].key]);
         }
+        if matches!(self.shape, Shape::Transaction(None)) && self.number % 2 == 1 {
+            // A connection sends a short transaction like this, and its reply is the same.
+            let mut pipeline = JobBuilder::pipeline();
+            pipeline.push_transaction(&job.finish());
+            return pipeline.finish();
+        }
         job.finish()
     }
 

@@ -10,6 +10,7 @@ use torc_core::access::TABLE_PREFIX;
 use torc_core::base::features;
 use torc_core::base::id::BucketId;
 use torc_core::base::limits::DATABASES_MAX;
+use torc_core::base::limits::SCRIPT_SECONDS;
 use torc_core::cluster::ring::Wanted;
 use torc_core::cluster::{Cluster, Command, Flaw, UPGRADE_MARKER, Upgrade};
 use torc_core::model::bucket::{
@@ -157,6 +158,10 @@ impl BucketChange {
         if settings.history.is_some_and(|it| it.0.is_some()) && !cluster.has_feature(features::RELEASE_0_5) {
             return Err(Problem::bad_request(Flaw::HistoryNotUpgraded.to_string()));
         }
+        let has_script_time = (settings.script_seconds_max).is_some_and(|seconds| seconds != *SCRIPT_SECONDS.start());
+        if has_script_time && !cluster.has_feature(features::RELEASE_0_5) {
+            return Err(Problem::bad_request(Flaw::ScriptTimeNotUpgraded.to_string()));
+        }
         if self.from.is_some() && settings.api != Some(BucketApi::Etcd) {
             return Err(Problem::bad_request("'from' needs the 'api' etcd; leave it out"));
         }
@@ -270,6 +275,8 @@ impl BucketSettings {
             ttl_seconds: self.ttl.map_or(old.ttl_seconds, |ttl| ttl.0),
             ttl_for: choice("ttl_for", &self.ttl_for, scopes, old.ttl_for)?,
             history_seconds: self.history.map_or(old.history_seconds, |history| history.0),
+            script_seconds_max: (self.script_seconds_max.or(old.script_seconds_max))
+                .filter(|seconds| seconds != SCRIPT_SECONDS.start()),
             value_bytes_max: self.value_bytes_max.unwrap_or(old.value_bytes_max),
             siblings_max: self.siblings_max.unwrap_or(old.siblings_max),
             size: Size {
