@@ -177,7 +177,7 @@ pub struct Bucket {
     pub ttl_for: TtlFor,
     /// For how many seconds an etcd bucket keeps its history, if not for the usual time.
     pub history_seconds: Option<u64>,
-    /// For how many seconds a job may run in a consistent bucket, if longer than usual.
+    /// For how many seconds a script may run in a consistent bucket, if longer than usual.
     pub script_seconds_max: Option<u32>,
     /// Longest value, in bytes.
     pub value_bytes_max: u32,
@@ -202,7 +202,7 @@ pub struct Bucket {
 }
 
 impl Bucket {
-    /// By how many milliseconds a job may run longer than usual.
+    /// By how many milliseconds a job with a script may run longer than usual.
     #[must_use]
     pub fn extra_job_ms(&self) -> u32 {
         let seconds = self.script_seconds_max.unwrap_or_default();

@@ -98,8 +98,11 @@ async fn run(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let line = &words[1];
     let data = &words[2];
     let mut answer = Answer::default();
-    if writes(line) && !words[0].eq_ignore_ascii_case(b"torc.mcwrite") {
-        return Err(UNKNOWN);
+    if writes(line) {
+        if !words[0].eq_ignore_ascii_case(b"torc.mcwrite") {
+            return Err(UNKNOWN);
+        }
+        delayed_flush::flush_if_due(tx).await?;
     }
     tx.hold(line.len() * size_of::<&[u8]>() / 2)?;
     match &Vec::from_iter(words_of(line))[..] {

@@ -146,6 +146,19 @@ fn a_delayed_flush_outlasts_its_leader_and_comes_once() {
     assert_eq!(keys_after(&mut memory, 6_000), "2");
 }
 
+/// The group's clock stands still while all members are down.
+#[test]
+fn a_flush_that_fell_due_in_an_outage_spares_the_first_write_after_it() {
+    let mut memory = Memory::new(None);
+    say(&mut memory, "set old 0 0 1", "x");
+    say(&mut memory, "flush_all 5", "");
+    memory.context.wall_ms += 6_000;
+    say(&mut memory, "set new 0 0 1", "x");
+    memory.pass(6_000);
+    memory.sweep();
+    assert_eq!(say(&mut memory, "get old new", ""), "VALUE new 0 1|x|END|");
+}
+
 #[test]
 fn a_quiet_delete_with_a_time_deletes_and_says_nothing() {
     let mut memory = Memory::new(None);

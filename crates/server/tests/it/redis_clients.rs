@@ -142,6 +142,12 @@ except redis.ResponseError as error:
     assert str(error).startswith("WRONGTYPE"), error
 d = redis.Redis(port=ports[0], protocol=protocol, client_name="tester", decode_responses=True)
 assert d.client_getname() == "tester" and d.get("m1") == "1"
+if protocol == 3:
+    from redis.cache import CacheConfig
+    cached = redis.Redis(port=ports[0], db=1, protocol=3, cache_config=CacheConfig())
+    for i in range(40):
+        assert cached.set("c", i) and int(cached.get("c")) == i and int(cached.get("c")) == i
+    assert cached.get_cache().size == 1 and cached.delete("c")
 assert a.flushall() and b.dbsize() == 0
 print("done")
 "#;

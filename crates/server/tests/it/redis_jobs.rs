@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use crate::harness::{Cluster, Reply, command, done, torc};
+use crate::harness::{Cluster, Reply, command, done, eventually, torc};
 
 #[test]
 #[ignore = "takes seconds: cargo xtask ci tests"]
@@ -39,6 +39,29 @@ fn pipelined_transactions_share_syncs_and_keep_their_order_through_a_killed_lead
     assert!(log.is_sorted_by(|earlier, later| earlier < later));
     assert!(acknowledged.len() >= 3 * COUNT && acknowledged.iter().all(|number| log.binary_search(number).is_ok()));
     assert_eq!(client.call("GET n").text(), log.len().to_string());
+}
+
+#[test]
+#[ignore = "takes seconds: cargo xtask ci tests"]
+fn the_messages_between_a_clients_writes_go_out_although_it_is_killed() {
+    let cluster = Cluster::of_three();
+    cluster[0].database(1).insist(&[b"DEL", b"n"]);
+    let [leader, follower, _] = cluster.roles("strong");
+    let mut subscriber = cluster[follower].resp();
+    subscriber.call("SUBSCRIBE news");
+    let mut publisher = cluster[follower].database(1);
+    let id = publisher.call("CLIENT ID").text();
+    // The script keeps the job under way until the client is gone.
+    let mut pipeline = command(&[b"EVAL", b"while os.clock() < 0.05 do end", b"0"]);
+    pipeline.extend(b"PUBLISH news x\r\nINCR n\r\n");
+    publisher.send_raw(&pipeline).expect("it is sent");
+    let mut operator = cluster[follower].resp();
+    eventually("the node has read the pipeline", Duration::from_secs(20), || {
+        operator.call("CLIENT LIST").text().contains("cmd=incr")
+    });
+    operator.call(&format!("CLIENT KILL ID {id}"));
+    assert_eq!(subscriber.reply().expect("a message").text(), "message news x");
+    assert_eq!(cluster[leader].database(1).call("GET n").text(), "1");
 }
 
 #[test]

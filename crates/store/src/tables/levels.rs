@@ -57,8 +57,8 @@ impl Tree {
     /// strategy would do the same once the level is full, but fails a debug assertion on an empty one.
     fn close_gap(&self) -> io::Result<bool> {
         let version = self.read().tree.current_version();
-        let are_empty = Vec::from_iter(version.iter_levels().map(|level| level.is_empty()));
-        let above_gap = (1..are_empty.len() - 1).rfind(|level| !are_empty[*level] && are_empty[level + 1]);
+        let runs = Vec::from_iter(version.iter_levels().map(|level| level.run_count()));
+        let above_gap = (1..runs.len() - 1).rfind(|level| runs[*level] == 1 && runs[level + 1] == 0);
         above_gap.map_or(Ok(false), |level| merge(self, MoveDown(level as u8, level as u8 + 1)))
     }
 

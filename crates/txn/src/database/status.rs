@@ -77,6 +77,11 @@ impl Database {
         credit >= CREDIT_MIN && self.sweep_backlog().records > 0
     }
 
+    /// By how many milliseconds the running job may take longer than usual.
+    pub fn extra_ms(&self) -> u32 {
+        self.tx.state().write_set.extra_ms
+    }
+
     /// True if a change of the leader would abort a transaction that has locked a range of slots.
     pub fn holds_wide_lock(&self) -> bool {
         (self.tx.state().scope.group()).is_some_and(|group| group.locks.holds_wide())

@@ -25,7 +25,7 @@ pub struct JobContext {
     pub default_ttl_ms: Option<u64>,
     /// For how long an etcd bucket keeps its history, if not for the usual time.
     pub history_ms: Option<u64>,
-    /// By how many milliseconds the job may run longer than usual. The leader enforces that.
+    /// By how many milliseconds the job may run longer than usual, if it runs a script.
     pub extra_job_ms: u32,
     /// The bucket's size limit.
     pub size: Size,

@@ -122,6 +122,12 @@ impl Tx {
         self.state().write_set.signals.publish(channel, message);
     }
 
+    /// Lets the job run for as much longer as its bucket allows a script.
+    pub fn claim_extra_time(&self) {
+        let State { write_set, context, .. } = &mut *self.state();
+        write_set.extra_ms = context.extra_job_ms;
+    }
+
     /// How much [work](Tx::work) the job has done.
     pub fn work_done(&self) -> usize {
         self.state().write_set.work.done

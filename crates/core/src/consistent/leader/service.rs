@@ -80,9 +80,8 @@ impl Round {
 struct Running {
     /// `None` for the expiry sweep.
     queued: Option<QueuedCall>,
+    /// When the job is stopped, unless it has claimed more time.
     deadline: Time,
-    /// For how many milliseconds the job may run.
-    limit_ms: u64,
     state: State,
     /// The records that the job will probably read, that the table lacks, and that the store is not loading yet.
     ahead: Vec<RecordKey>,
@@ -234,7 +233,7 @@ impl Service {
 
     /// True if the running job began at least [`LONG_JOB_MS`] ago.
     pub(crate) fn is_in_long_job(&self, now: Time) -> bool {
-        let is_long = |running: &Running| running.deadline <= now.plus_ms(running.limit_ms - LONG_JOB_MS);
+        let is_long = |running: &Running| running.deadline <= now.plus_ms(JOB_MS_MAX - LONG_JOB_MS);
         self.running.as_ref().is_some_and(is_long)
     }
 
@@ -287,10 +286,11 @@ impl Service {
             State::Getting(..) | State::Scanning(..) => return false,
         };
         let mut given = std::mem::take(given);
-        if site.now.time >= running.deadline {
+        let extra_ms = || u64::from(self.database.extra_ms());
+        if site.now.time >= running.deadline && site.now.time >= running.deadline.plus_ms(extra_ms()) {
             given = Given::Nothing;
             running.deadline = Time::NEVER;
-            let after_ms = running.limit_ms;
+            let after_ms = JOB_MS_MAX + extra_ms();
             self.database.abort(Error::Stopped { after_ms });
         }
         if let Some((key, storage)) = running.loaded.take().zip(storage.as_deref_mut()) {
@@ -371,7 +371,6 @@ impl Service {
             majority_has_room: !self.disk_shortage.has_lasted(now),
             ..job_context(raft_log, site)?
         };
-        let limit_ms = JOB_MS_MAX + queued.as_ref().map_or(0, |_| context.extra_job_ms.into());
         let is_of_coordinator = queued
             .as_ref()
             .is_some_and(|queued| queued.job.language() == GROUP_LANGUAGE);
@@ -396,9 +395,8 @@ impl Service {
             deadline: if is_of_coordinator {
                 Time::NEVER
             } else {
-                now.plus_ms(limit_ms)
+                now.plus_ms(JOB_MS_MAX)
             },
-            limit_ms,
             state: State::Ready(Given::Nothing),
         })
     }

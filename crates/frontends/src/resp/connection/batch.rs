@@ -121,6 +121,8 @@ impl Connection {
         match spec.name {
             // Where groups work side by side, a command without keys is a barrier.
             name if batch.by_key && name != "multi" => return false,
+            // The keyspace notifications of later commands would overtake the message.
+            "publish" | "spublish" if host.catalog().events() != 0 => return false,
             "publish" | "spublish" if batch.interleaved.messages < BATCH_MESSAGES_MAX => {
                 let after = batch.builder.commands();
                 batch.interleaved.push_message(after, spec, args.to_owned());

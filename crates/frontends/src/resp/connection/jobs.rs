@@ -53,6 +53,13 @@ impl Connection {
         self.has_given_up = true;
     }
 
+    /// Records that the client is gone, so that nothing more is submitted. Returns true while the caller must still pass
+    /// on an outcome: the job in flight has messages between its commands, which go out once it is answered.
+    pub fn on_lost(&mut self) -> bool {
+        self.is_lost = true;
+        matches!(self.front_job(), Some((PendingState::Running, run)) if run.interleaved.messages > 0)
+    }
+
     /// Registers the waker that is called when the connection's mailbox gets an order (CLIENT KILL or UNBLOCK) or an
     /// invalidation of cached keys.
     pub fn wake_with(&self, waker: &std::task::Waker) {
@@ -134,11 +141,7 @@ impl Connection {
     pub(super) fn settle_job(&mut self, mut run: JobRun, outcome: Outcome, host: &mut dyn Host) {
         self.reserved_bytes = 0;
         if std::mem::take(&mut self.has_given_up) && matches!(outcome, Outcome::Failed(_)) {
-            self.pending = PendingCommands::default();
-            self.batch = None;
-            self.backlog = CommandBacklog::default();
-            self.is_closing = true;
-            return;
+            return self.drop_all_commands();
         }
         let protocol = self.pending.at(0).protocol;
         self.pending.hold(0, run.held_bytes(), 0);
@@ -156,6 +159,9 @@ impl Connection {
         } else {
             self.on_replies(run, &replies, protocol, host)
         };
+        if self.is_lost {
+            return self.drop_all_commands();
+        }
         if let Some(rest) = rest {
             self.pending.hold(0, 0, rest.held_bytes());
             let entry = self.pending.at(0);
@@ -168,6 +174,13 @@ impl Connection {
         self.pending.complete(0);
         self.pending.pop();
         self.release(true, host);
+    }
+
+    fn drop_all_commands(&mut self) {
+        self.pending = PendingCommands::default();
+        self.batch = None;
+        self.backlog = CommandBacklog::default();
+        self.is_closing = true;
     }
 
     /// Handles a job that did nothing because the reply to its first command did not fit. Returns the job to submit

@@ -69,6 +69,8 @@ pub struct Connection {
     reserved_bytes: usize,
     /// True if the server has abandoned the blocking command.
     has_given_up: bool,
+    /// True once the client is gone.
+    is_lost: bool,
     /// How CLIENT UNBLOCK wants the blocking command to end.
     unblocked: Option<ClientOrder>,
     /// True if the last job got no answer from its bucket.
@@ -120,6 +122,7 @@ impl Connection {
             job_size: ReplySize::NOTHING,
             reserved_bytes: 0,
             has_given_up: false,
+            is_lost: false,
             has_timed_out: false,
             overflow: None,
             unread_bytes_allowed: 0,

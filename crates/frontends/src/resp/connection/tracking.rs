@@ -74,13 +74,15 @@ impl Connection {
         }
     }
 
-    /// Registers the client as caching the keys whose replies are now written.
+    /// Registers the client as caching the keys whose replies are now written. What its own writes have made invalid
+    /// follows those replies at once, or the client's next read would come from its cache.
     #[inline]
     pub(super) fn track_answered(&mut self) {
         if let Some(tracking) = self.session.tracking.as_mut()
             && !self.backlog.is_in_transaction()
         {
             tracking.on_answered(self.pending.ticket_of(0));
+            self.write_invalidations();
         }
     }
 

@@ -94,6 +94,17 @@ fn a_message_within_a_batch_is_published_once_the_commands_before_it_are_answere
 }
 
 #[test]
+fn a_lost_connection_publishes_what_lies_between_the_writes_that_it_has_submitted() {
+    let mut client = client();
+    pipeline(&mut client, "HELLO 3; SUBSCRIBE news");
+    client.give(&b"INCR n\r\nPUBLISH news x\r\n".repeat(100));
+    assert!(client.connection.on_lost());
+    client.settle();
+    assert!(!client.connection.on_lost() && client.connection.message_bytes() > 0);
+    assert_eq!(sizes(&client), [65]);
+}
+
+#[test]
 fn what_may_publish_at_the_leader_does_not_overtake_an_earlier_message() {
     let mut client = client();
     pipeline(

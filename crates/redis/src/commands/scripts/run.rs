@@ -84,6 +84,7 @@ impl<'a> Invocation<'a> {
             seed: tx.random(),
             caller: tx.caller(),
         };
+        tx.claim_extra_time();
         tx.may_exceed_size.set(flags.is_some_and(Flags::allows_oom));
         let finished = drive(tx, task, is_read_only).await;
         tx.may_exceed_size.set(false);

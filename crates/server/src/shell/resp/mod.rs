@@ -93,6 +93,9 @@ pub async fn serve(shard: &Rc<Shard>, mut stream: Stream, id: u64, client: &Rc<C
     };
     let ended = std::future::poll_fn(|context| client.turn(context, |context| session.turn(context))).await;
     shard.abandon(client);
+    if ended.is_err() {
+        std::future::poll_fn(|context| client.turn(context, |_| session.poll_last_messages())).await;
+    }
     match ended {
         Ok(()) if session.connection.is_closing() || session.connection.is_refusing() || session.has_unread() => {
             session.stream.linger(LINGER_TIME_MAX).await;
@@ -309,6 +312,18 @@ impl RespSession {
         }
         // If woken at once, this task would run again and again before the other sockets are polled.
         pin!(tokio::task::yield_now()).poll(context).map(Ok)
+    }
+
+    /// Waits until a connection whose client is gone has published what belongs between its last writes.
+    fn poll_last_messages(&mut self) -> Poll<()> {
+        if self.connection.on_lost() {
+            self.take_outcomes();
+        }
+        if self.connection.on_lost() {
+            Poll::Pending
+        } else {
+            Poll::Ready(())
+        }
     }
 
     /// What the connection holds in memory.

@@ -51,6 +51,8 @@ pub(crate) struct WriteSet {
     /// The memory that the running operations have declared with `Tx::hold`, up to `HELD_BYTES_MAX`.
     pub held_bytes: usize,
     pub work: Work,
+    /// See [`Tx::claim_extra_time`](crate::Tx::claim_extra_time).
+    pub extra_ms: u32,
     /// How many random numbers the job has drawn from its seed.
     pub draws: u64,
     pub access: AccessChecks,

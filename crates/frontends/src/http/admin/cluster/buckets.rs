@@ -9,8 +9,7 @@ use serde_json::Value;
 use torc_core::access::TABLE_PREFIX;
 use torc_core::base::features;
 use torc_core::base::id::BucketId;
-use torc_core::base::limits::DATABASES_MAX;
-use torc_core::base::limits::SCRIPT_SECONDS;
+use torc_core::base::limits::{DATABASES_MAX, SCRIPT_SECONDS};
 use torc_core::cluster::ring::Wanted;
 use torc_core::cluster::{Cluster, Command, Flaw, UPGRADE_MARKER, Upgrade};
 use torc_core::model::bucket::{
