@@ -4,6 +4,8 @@ import { escaped, h } from "./dom.js";
 
 const MARKED = /([\p{Cc}\p{Cf}\p{Zl}\p{Zp}]+)/u;
 const MARKED_BUT_LINES = /((?:(?![\n\t])[\p{Cc}\p{Cf}\p{Zl}\p{Zp}])+)/u;
+const NOT_PRINTABLE = /([^ -~]+)/;
+const LIKE_ESCAPE = /\\(x|u\{)/;
 const KEY_CHARACTERS_MAX = 200;
 /** Each is an element, and thousands would make the page sluggish. */
 const MARKS_MAX = 200;
@@ -60,25 +62,25 @@ export function visible(text, form) {
 }
 
 /**
- * The start of some bytes, on one line.
+ * The start of some bytes, on one line. Bytes that are not text are escaped as by redis-cli. A line that has an escape,
+ * or text that looks like one, has its backslashes doubled, so no two byte strings read the same.
  * @param {Uint8Array} bytes
  * @param {number} [charactersMax]
  */
 export function oneLine(bytes, charactersMax = KEY_CHARACTERS_MAX) {
   const text = utf8(bytes);
-  if (text === null) {
-    const start = bytes.subarray(0, charactersMax / 2);
-    return h(
-      "bdi.data",
-      {},
-      h("span.escape", {}, "0x"),
-      Array.from(start, hex).join(""),
-      start.length < bytes.length && "…",
-    );
-  }
-  const characters = [...text.slice(0, 2 * charactersMax + 2)];
+  const characters =
+    text === null
+      ? Array.from(bytes.subarray(0, charactersMax + 1), (byte) => String.fromCharCode(byte))
+      : [...text.slice(0, 2 * charactersMax + 2)];
   const start = characters.slice(0, charactersMax).join("");
-  return h("bdi.data", {}, visible(start, "line"), characters.length > charactersMax && "…");
+  const rest = characters.length > charactersMax && "…";
+  if (text !== null && !MARKED.test(start) && !LIKE_ESCAPE.test(start)) return h("bdi.data", {}, start, rest);
+  const escapeByte = (/** @type {string} */ character) => `\\x${hex(character.charCodeAt(0))}`;
+  const escape = text === null ? escapeByte : escaped;
+  const parts = start.replaceAll("\\", "\\\\").split(text === null ? NOT_PRINTABLE : MARKED);
+  const shown = parts.map((part, at) => (at % 2 ? h("span.escape", {}, [...part].map(escape).join("")) : part));
+  return h("bdi.data", {}, shown, rest);
 }
 
 /**

@@ -30,6 +30,9 @@ import { conflict } from "./redis.js";
 
 /** An expression may have 300 operators. */
 const COMPARED_MAX = 100;
+/** A name in a path: bare, or in double quotes as in PartiQL. */
+const NAME = String.raw`(?:"(?:[^"]|"")+"|[^."[\]]+)`;
+const PATH = new RegExp(String.raw`^${NAME}(?:\.${NAME}|\[\d+\])*$`);
 
 /**
  * @param {string} operation
@@ -65,9 +68,23 @@ export class Placeholders {
     return mark;
   }
 
-  /** @param {Condition} condition */
-  condition({ name, operator, type, value, upper }) {
-    const path = this.name(name);
+  /**
+   * A nested attribute, as in `info.tags[0]` or `"a.b".c`. Text that is no such path is one name.
+   * @param {string} text
+   */
+  path(text) {
+    if (!PATH.test(text)) return this.name(text);
+    return text.replace(new RegExp(`\\[\\d+\\]|${NAME}`, "g"), (part) => {
+      if (part.startsWith("[")) return part;
+      return this.name(part.startsWith('"') ? part.slice(1, -1).replaceAll('""', '"') : part);
+    });
+  }
+
+  /**
+   * @param {string} path The placeholders of the attribute.
+   * @param {Condition} condition
+   */
+  condition(path, { operator, type, value, upper }) {
     if (operator === "exists" || operator === "not_exists") return `attribute_${operator}(${path})`;
     if (type === "BOOL" && !["true", "false"].includes(value)) throw new ApiError(0, "type", "a BOOL is true or false");
     const mark = (/** @type {string} */ text) => this.value({ [type]: type === "BOOL" ? text === "true" : text });

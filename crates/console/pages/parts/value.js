@@ -54,9 +54,9 @@ export class Viewer {
     return [h("pre.data", { tabindex: 0 }, start), cut];
   }
 
-  /** @param {Uint8Array} bytes */
-  switcher(bytes) {
-    const forms = reading(bytes).json ? ["JSON", "text", "hex"] : ["text", "hex"];
+  /** @param {Uint8Array[]} values All that are shown. */
+  switcher(values) {
+    const forms = values.some((bytes) => reading(bytes).json) ? ["JSON", "text", "hex"] : ["text", "hex"];
     return switcher(forms.includes(this.form) ? this.form : "text", forms, (form) => (this.form = form));
   }
 }

@@ -41,6 +41,8 @@ import { bytesOf, count, duration, oneLine, percentDecode, percentEncode, plural
 const PAGE_SIZES = [50, 5, 1];
 /** A scan with a pattern reads this many elements at a time, and so often before it shows an empty page. */
 const [MATCHED_AT_ONCE, SCANS_MAX] = [500, 20];
+/** A longer name is shown like a value, and not in the title. Job queues keep whole jobs in their members. */
+const NAME_BYTES_MAX = 40;
 const IF_CUT = "A Redis client shows all of it.";
 
 /** What the user is doing with the collection. */
@@ -285,12 +287,14 @@ function elements(work, { type, rows, next }) {
 function element(work, type) {
   const { row, draft, key, panel } = work;
   const isField = type === COLLECTIONS.hash;
-  const title = row ? [type.name || type.value, " ", oneLine(row.name, 80)] : `New ${type.noun}`;
+  const hasLongName = row !== null && row.name.length > NAME_BYTES_MAX;
+  const title = row ? [type.name || type.value, " ", !hasLongName && oneLine(row.name)] : `New ${type.noun}`;
+  const name = hasLongName && [work.viewer.view(row.name, IF_CUT), draft === null && h("h3", {}, type.value)];
   const close = () => {
     work.open(null);
     panel.creating = "";
   };
-  const frame = (/** @type {unknown[]} */ ...content) => h("div.stack.panel", {}, h("h3", {}, title), content);
+  const frame = (/** @type {unknown[]} */ ...content) => h("div.stack.panel", {}, h("h3", {}, title), name, content);
   if (draft !== null) {
     const save = async () => {
       const value = draft.value.bytes();
@@ -333,7 +337,7 @@ function element(work, type) {
         button("Delete", drop, "danger"),
         muted(size(row.value.length)),
       ),
-      work.viewer.switcher(row.value),
+      work.viewer.switcher(hasLongName ? [row.name, row.value] : [row.value]),
     ),
     isField && work.bucket.conflict === "merge" && replicas(work.bucket, panel.key, `%01${percentEncode(row.name)}`),
   );

@@ -7,7 +7,7 @@ import { Task } from "../parts/task.js";
 import { area, button, card, choice, empty, heading, loaded, muted, notice } from "../parts/widgets.js";
 import { go } from "../place.js";
 import { ONCE, poll, whileShown } from "../poll.js";
-import { bytesOf, count, names, oneLine, visible } from "../text.js";
+import { count, names, visible } from "../text.js";
 import { quoted, splitWords } from "../words.js";
 
 /** @import { Reply } from "../data/redis.js" */
@@ -17,6 +17,8 @@ import { quoted, splitWords } from "../words.js";
 const HISTORY_ITEM = `torc-history ${location.pathname}`;
 const [HISTORY_MAX, HISTORY_CHARACTERS_MAX] = [100, 10_000];
 const [TRANSCRIPT_MAX, LINES_MAX, SHOWN_BYTES_MAX, HELP_MAX] = [30, 500, 4096, 12];
+/** How many characters of a command stand above its reply. */
+const ECHOED_MAX = 200;
 /** The arguments of these commands may be keys or passwords. */
 const HAS_SECRETS = /^(auth|hello|migrate|acl|config set) /;
 const IS_SCRIPT = /^(eval|evalsha|fcall) /;
@@ -171,7 +173,12 @@ function replies() {
     h(
       "li",
       {},
-      h("div", {}, muted(`${bucket} › `), oneLine(bytesOf(line))),
+      h(
+        "div",
+        {},
+        muted(`${bucket} › `),
+        h("bdi.data", {}, visible(line.slice(0, ECHOED_MAX), "line"), line.length > ECHOED_MAX && "…"),
+      ),
       h(`pre.data.${isError ? "bad" : ""}`, { tabindex: 0 }, visible(reply, "lines")),
     );
   return card("Replies", "the newest first", h("ol.transcript", {}, transcript.map(entry)));

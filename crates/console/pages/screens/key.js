@@ -180,7 +180,7 @@ function sibling(value, { bucket, revision, skewMs }, keep) {
 function tools(found) {
   const { values, bucket } = found;
   if (bucket.api === "etcd") {
-    const switcher = values.length > 0 && panel.viewer.switcher(values[0].bytes);
+    const switcher = values.length > 0 && panel.viewer.switcher(values.map(({ bytes }) => bytes));
     return h("div.row.between.tools", {}, muted("Only etcd’s clients change the keys of this bucket."), switcher);
   }
   const canEdit = values.every(({ bytes }) => Text.canHold(bytes));
@@ -206,7 +206,7 @@ function tools(found) {
       button(label, edit, "primary"),
       values.length > 0 ? button("Delete", ask, "danger") : panel.sort === "" && types.map(create),
     ),
-    values.length > 0 && panel.viewer.switcher(values[0].bytes),
+    values.length > 0 && panel.viewer.switcher(values.map(({ bytes }) => bytes)),
   );
 }
 

@@ -45,7 +45,9 @@ export class QueryForm {
   request() {
     if (this.mode === "PartiQL") return { operation: "ExecuteStatement", request: { Statement: this.statement } };
     const marks = new Placeholders();
-    const all = (/** @type {Condition[]} */ parts) => parts.map((it) => marks.condition(it)).join(" AND ") || undefined;
+    const all = (/** @type {string[]} */ parts) => parts.join(" AND ") || undefined;
+    const onKey = (/** @type {Condition} */ key) => marks.condition(marks.name(key.name), key);
+    const onPath = (/** @type {Condition} */ filter) => marks.condition(marks.path(filter.name), filter);
     const keys = this.keys()
       .map((name, at) => {
         const typed = at === 0 ? { ...blank(), value: this.partition } : this.sort;
@@ -55,8 +57,8 @@ export class QueryForm {
     const request = {
       TableName: this.table.TableName,
       IndexName: this.index === NO_INDEX ? undefined : this.index,
-      KeyConditionExpression: this.mode === "Query" ? all(keys) : undefined,
-      FilterExpression: all(this.filters),
+      KeyConditionExpression: this.mode === "Query" ? all(keys.map(onKey)) : undefined,
+      FilterExpression: all(this.filters.map(onPath)),
     };
     return { operation: this.mode, request: { ...request, ...marks.fields() } };
   }
@@ -104,7 +106,7 @@ export class QueryForm {
     return h(
       "div.row.opener.filter",
       {},
-      field("Attribute", filter.name, (name) => (filter.name = name), { required: true }),
+      field("Attribute", filter.name, (name) => (filter.name = name), { required: true, placeholder: "info.tags[0]" }),
       choice("Condition", filter.operator, ON_ATTRIBUTES, (operator) => (filter.operator = operator)),
       !filter.operator.endsWith("exists") && [
         choice("Type", filter.type, TYPES, (type) => (filter.type = type)),

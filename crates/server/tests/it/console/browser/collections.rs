@@ -73,7 +73,7 @@ fn a_field_is_changed_only_if_it_is_as_it_was_read_in_both_kinds_of_bucket() {
         save(&browser);
         assert_eq!(redis.call("HMGET user name cart"), texts(&["Bo", "none"]));
 
-        delete(&browser, "0xff");
+        delete(&browser, r"\xff");
         browser.click("Add field");
         browser.fill("Field", "name");
         browser.click("Save");

@@ -249,7 +249,7 @@ fn markup_controls_and_a_megabyte_of_bytes_stay_text() {
         browser.sees(".sibling", "torc get prints all of it");
         is_unharmed();
     }
-    browser.click(&format!("0x{}…", "fe".repeat(40)));
+    browser.click(&format!("{}…", r"\xfe".repeat(80)));
     browser.sees(".sibling", "long");
     is_unharmed();
     browser.click(".");

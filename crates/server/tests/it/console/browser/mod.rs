@@ -9,6 +9,7 @@ mod keys;
 mod lab;
 mod large;
 mod merging;
+mod reading;
 mod screens;
 mod tables;
 

@@ -160,3 +160,35 @@ fn an_item_is_created_changed_and_deleted_only_as_it_was_seen_and_keeps_its_digi
     }
     assert_eq!(stored(), item("bo", 1, "new"));
 }
+
+#[test]
+#[ignore = "needs Chromium: cargo xtask ci console"]
+fn a_filter_reaches_nested_attributes_and_names_with_a_dot() {
+    let cluster = Cluster::start(&small(1));
+    let browser = Browser::start();
+    create_table(&cluster[0]);
+    let mut nested = item("nested", 1, "open");
+    nested["info"] = json!({ "M": { "status": { "S": "paid" } } });
+    let mut listed = item("listed", 1, "open");
+    listed["info"] = json!({ "L": [{ "M": { "status": { "S": "paid" } } }] });
+    let mut dotted = item("dotted", 1, "open");
+    dotted["info.status"] = json!({ "S": "paid" });
+    for item in [nested, listed, dotted] {
+        ask(&cluster[0], "PutItem", json!({ "Item": item }));
+    }
+    browser.open(&at(&cluster[0], "tables"));
+    browser.click("Add a filter");
+    browser.fill("Value", "paid");
+    for (path, user) in [
+        ("info.status", "nested"),
+        ("info[0].status", "listed"),
+        (r#""info.status""#, "dotted"),
+    ] {
+        browser.fill("Attribute", path);
+        browser.click("Run");
+        browser.until(path, || {
+            let found = browser.text(".items");
+            found.contains("1 item in all") && found.contains(user)
+        });
+    }
+}
