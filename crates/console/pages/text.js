@@ -153,6 +153,9 @@ export function duration(seconds) {
   return seconds < 172800 ? `${Math.round(seconds / 3600)} h` : `${Math.round(seconds / 86400)} days`;
 }
 
+/** @param {number} moment Milliseconds since 1970. */
+export const timeUntil = (moment) => duration(Math.max(0, moment - Date.now()) / 1000);
+
 /**
  * The time of day, with the date unless that is today's.
  * @param {number | string} moment Milliseconds since 1970, or RFC 3339.

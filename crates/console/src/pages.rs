@@ -26,6 +26,7 @@ const FILES: &[(&str, &[u8])] = files![
     "screens/keys.js" "screens/key.js" "screens/tree.js" "screens/activity.js" "screens/sign-in.js"
     "screens/backups.js" "screens/collection.js" "screens/commands.js" "screens/tables.js" "screens/query.js"
     "screens/item.js" "screens/users.js"
+    "data/elements.js" "data/details.js" "parts/download.js" "screens/rename.js" "screens/removal.js"
     "lab/screen.js" "lab/control.js" "lab/guide.js" "lab/experiments.js" "lab/watch.js"
 ];
 
@@ -95,9 +96,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn all_files_together_have_at_most_288_kib() {
+    fn all_files_together_have_at_most_336_kib() {
         let bytes: usize = FILES.iter().map(|file| file.1.len()).sum();
-        assert!(bytes <= 288 << 10, "{bytes}");
+        assert!(bytes <= 336 << 10, "{bytes}");
     }
 
     #[test]

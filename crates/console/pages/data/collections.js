@@ -2,13 +2,18 @@
 
 import { bytesOf } from "../text.js";
 import { quoted, splitWords } from "../words.js";
+import { isLww } from "./cluster.js";
 import { bytesIn } from "./redis.js";
 
+/** @import { Bucket } from "../documents.js" */
 /** @import { Check, Command, Reply } from "./redis.js" */
 
 /**
  * An element. Its name is a field, an index, a member of a sorted set or an entry's id; a set's members are values.
- * @typedef {{name: Uint8Array, value: Uint8Array}} Row
+ * @typedef {object} Row
+ * @property {Uint8Array} name
+ * @property {Uint8Array} value
+ * @property {Row[]} [fields] Those of a stream's entry.
  */
 
 /** @typedef {{key: Uint8Array, start: string, count: number, pattern: string}} PageWanted */
@@ -63,6 +68,17 @@ const ofRange = (rows, { start, count }) => ({
 /** @type {(flat: Reply[]) => Row[]} */
 const pairs = (flat) =>
   flat.flatMap((name, at) => (at % 2 ? [] : { name: bytesIn(name), value: bytesIn(flat[at + 1]) }));
+
+/**
+ * The types of the keys that a bucket can hold, beside strings.
+ * @param {Bucket} bucket
+ */
+export function collectionsOf(bucket) {
+  if (bucket.api === "etcd") return [];
+  if (bucket.mode === "consistent") return Object.keys(COLLECTIONS);
+  if (bucket.conflict === "merge") return ["hash", "set"];
+  return isLww(bucket) ? ["hash"] : [];
+}
 
 /** @type {Record<string, Collection>} By the reply of TYPE. */
 export const COLLECTIONS = {
@@ -154,6 +170,7 @@ export const COLLECTIONS = {
       rows: entries.slice(0, count).map(([id, words]) => ({
         name: bytesOf(id),
         value: bytesOf(words.map((word) => quoted(bytesIn(word))).join(" ")),
+        fields: pairs(words),
       })),
       next: entries[count]?.[0] ?? null,
     }),

@@ -46,14 +46,29 @@ export const bytesIn = (reply) =>
   reply.base64 === undefined ? bytesOf(String(reply.integer ?? reply)) : fromBase64(reply.base64);
 
 /**
+ * Bytes in JSON, as the API takes them.
+ * @param {Uint8Array} bytes
+ */
+export const asJson = (bytes) => utf8(bytes) ?? { base64: toBase64(bytes) };
+
+/**
+ * When something expires, by the browser's clock.
+ * @param {Reply} leftMs The reply of PTTL, or a part of that of HPTTL.
+ * @returns {number | null} Null for never.
+ */
+export function expiryIn(leftMs) {
+  const left = Number(leftMs.integer ?? leftMs);
+  return left >= 0 ? Date.now() + left : null;
+}
+
+/**
  * The replies of a pipeline, errors included.
  * @param {string} bucket
  * @param {Command[]} commands
  * @returns {Promise<Reply[]>}
  */
 export async function send(bucket, commands) {
-  const encode = (/** @type {Command[number]} */ word) =>
-    word instanceof Uint8Array ? (utf8(word) ?? { base64: toBase64(word) }) : String(word);
+  const encode = (/** @type {Command[number]} */ word) => (word instanceof Uint8Array ? asJson(word) : String(word));
   const body = JSON.stringify({ commands: commands.map((words) => words.map(encode)) });
   return (await call("POST", `v1/redis/${segment(encodeURIComponent(bucket))}`, { body })).json.replies;
 }

@@ -1,15 +1,18 @@
 // A key that is a hash, list, set, sorted set or stream: a page of its elements, and changing them one at a time.
 
-import { ApiError, asApiError } from "../api.js";
+import { ApiError } from "../api.js";
 import { COLLECTIONS } from "../data/collections.js";
-import { bytesIn, change, run, send } from "../data/redis.js";
+import { exportElements, readPage } from "../data/elements.js";
+import { bytesIn, change, expiryIn, run, send } from "../data/redis.js";
 import { focusOn, h } from "../dom.js";
+import { download } from "../parts/download.js";
 import { replicas } from "../parts/replicas.js";
 import { cursorPages, table } from "../parts/table.js";
 import { Text, Viewer, raceNote, secondsIn } from "../parts/value.js";
 import { badge, button, empty, field, loaded, muted, notice } from "../parts/widgets.js";
 import { ONCE, poll, whileShown } from "../poll.js";
-import { bytesOf, count, duration, oneLine, percentDecode, percentEncode, plural, size, toBase64 } from "../text.js";
+import { bytesOf, count, oneLine, percentDecode, percentEncode, plural, size, timeUntil, toBase64 } from "../text.js";
+import { renameButton } from "./rename.js";
 
 /** @import { Change, Collection, Row } from "../data/collections.js" */
 /** @import { Check, Command, Reply } from "../data/redis.js" */
@@ -22,6 +25,7 @@ import { bytesOf, count, duration, oneLine, percentDecode, percentEncode, plural
  * @property {string} name
  * @property {string} key Percent-encoded.
  * @property {Task} task
+ * @property {Text | null} newName
  * @property {string} creating The type of a key that does not exist yet.
  * @property {number} reads How often the user has had the key read again.
  * @property {(exists: boolean) => void} onChanged
@@ -37,13 +41,12 @@ import { bytesOf, count, duration, oneLine, percentDecode, percentEncode, plural
  * @property {number | null} expiresAt By the browser's clock.
  */
 
-/** If the elements are too long for one answer, a page has fewer. */
-const PAGE_SIZES = [50, 5, 1];
+const PAGE_ELEMENTS = 50;
 /** A scan with a pattern reads this many elements at a time, and so often before it shows an empty page. */
 const [MATCHED_AT_ONCE, SCANS_MAX] = [500, 20];
 /** A longer name is shown like a value, and not in the title. Job queues keep whole jobs in their members. */
 const NAME_BYTES_MAX = 40;
-const IF_CUT = "A Redis client shows all of it.";
+const IF_CUT = "A download of the key has all of it.";
 
 /** What the user is doing with the collection. */
 class Work {
@@ -153,23 +156,16 @@ async function fetchPage({ bucket, key, pattern }, start) {
   const [{ status }, expiry, leftMs] = replies.slice(first.length);
   const type = COLLECTIONS[status];
   if (type === undefined) return { json: "other", bytes: 0 };
-  const expiresAt = leftMs === -1 ? null : Date.now() + Number(leftMs.integer ?? leftMs);
-  const sizes = pattern ? [MATCHED_AT_ONCE, ...PAGE_SIZES] : [...PAGE_SIZES];
-  for (let scans = 1; ;) {
-    const wanted = { key, start, count: sizes[0], pattern };
-    const answer = await run(bucket.name, [type.read(wanted)]).catch(asApiError);
-    if (answer instanceof Error) {
-      sizes.shift();
-      const isTooLarge = answer.status === 413 || /^(TOOLARGE|BUSY|ERR the reply is too large)/.test(answer.message);
-      if (isTooLarge && sizes.length > 0) continue;
-      throw answer;
-    }
-    const { rows, next } = type.page(answer[0], wanted);
-    if (rows.length > 0 || next === null || ++scans > SCANS_MAX) {
+  const expiresAt = expiryIn(leftMs);
+  const wanted = { key, start, count: pattern ? MATCHED_AT_ONCE : PAGE_ELEMENTS, pattern };
+  for (let scans = 1; ; scans++) {
+    const { rows, next, count } = await readPage(bucket.name, type, wanted);
+    if (rows.length > 0 || next === null || scans === SCANS_MAX) {
       const revision = first.length > 0 ? replies[0] : null;
       return { json: { type, rows, next, revision, expiry, expiresAt }, bytes: 0 };
     }
-    start = next;
+    wanted.start = next;
+    wanted.count = count;
   }
 }
 
@@ -194,7 +190,7 @@ function summary({ type, expiresAt }, measured) {
   const parts = [
     measured?.length !== undefined && plural(measured.length, type.noun),
     measured?.bytes !== undefined && `about ${size(measured.bytes)}`,
-    expiresAt === null ? "no expiry" : `expires in ${duration(Math.max(0, expiresAt - Date.now()) / 1000)}`,
+    expiresAt === null ? "no expiry" : `expires in ${timeUntil(expiresAt)}`,
   ];
   return h("div.row.summary", {}, badge("info", type.title), muted(parts.filter(Boolean).join(" · ")));
 }
@@ -216,6 +212,7 @@ function tools(work, { type, revision }, length) {
     const apply = () => work.apply({ check, writes: [["DEL", key]] });
     panel.task.ask(`Delete this key with ${what}?`, "Yes, delete", apply, "Deleted.");
   };
+  const save = async () => download(panel.key, "json", await exportElements(work.bucket.name, type, key));
   const expire = () => {
     work.open(null);
     work.ttl = "";
@@ -229,7 +226,9 @@ function tools(work, { type, revision }, length) {
       {},
       button(`Add ${type.noun}`, () => work.edit(null), "primary"),
       button("Set expiry", expire),
+      renameButton(work.bucket, panel),
       button("Delete key", (revision !== null || length !== undefined) && drop, "danger"),
+      button("Download", panel.task.handler(save, ""), "plain"),
     ),
     type.canMatch &&
       h(

@@ -3,9 +3,10 @@
 
 import { ApiError } from "../api.js";
 import { isLww } from "../data/cluster.js";
-import { COLLECTIONS } from "../data/collections.js";
+import { COLLECTIONS, collectionsOf } from "../data/collections.js";
 import { lastExpiry, pathOf, read, remove, replace, stateOf, update, write } from "../data/record.js";
 import { focusOn, h } from "../dom.js";
+import { download } from "../parts/download.js";
 import { dot, replicas } from "../parts/replicas.js";
 import { paged } from "../parts/table.js";
 import { Task } from "../parts/task.js";
@@ -15,6 +16,7 @@ import { ONCE, forget, poll, refresh } from "../poll.js";
 import { clock, duration, percentDecode, recordName, size } from "../text.js";
 import { groupOf } from "./buckets.js";
 import { collectionPanel } from "./collection.js";
+import { renameButton, renameForm } from "./rename.js";
 import { noteKey } from "./tree.js";
 
 /** @import { Read, Value } from "../data/record.js" */
@@ -36,6 +38,8 @@ class Panel {
   draft = null;
   /** The type of the collection that is being created. */
   creating = "";
+  /** @type {Text | null} */
+  newName = null;
   reads = 0;
   /** As of the last read that was answered, so a draft of an element outlasts the next. */
   isCollection = false;
@@ -62,6 +66,7 @@ class Panel {
   /** @param {boolean} exists */
   onChanged(exists) {
     [this.draft, this.creating] = [null, ""];
+    this.newName = null;
     this.isCollection &&= exists;
     noteKey(this, exists);
     forget("value ");
@@ -105,7 +110,12 @@ export function keyPanel(bucket, key, sort, query) {
     card(
       recordName(key, sort),
       button("Read again", () => panel.readAgain(), "plain"),
-      h("div.stack", {}, isCollection ? collectionPanel(bucket, panel) : loaded(source, content)),
+      h(
+        "div.stack",
+        {},
+        renameForm(bucket.name, panel),
+        isCollection ? collectionPanel(bucket, panel) : loaded(source, content),
+      ),
     ),
     !isCollection &&
       (bucket.mode === "consistent"
@@ -171,7 +181,12 @@ function sibling(value, { bucket, revision, skewMs }, keep) {
         // A value of etcd's has no type, and its lease is not shown.
         bucket.api !== "etcd" && ` · ${value.content_type.slice(0, 80)} · ${expiry}`,
       ),
-      keep,
+      h(
+        "div.row",
+        {},
+        button("Download", () => download(panel.key, "bin", value.bytes), "plain"),
+        keep,
+      ),
     ),
   );
 }
@@ -193,8 +208,6 @@ function tools(found) {
   const open = panel;
   const drop = () => remove(found).then(() => open.onChanged(false));
   const ask = () => panel.task.ask("Delete this key?", "Yes, delete", drop, "Deleted.");
-  const ofLww = bucket.conflict === "merge" ? ["hash", "set"] : ["hash"];
-  const types = bucket.mode === "consistent" ? Object.keys(COLLECTIONS) : isLww(bucket) ? ofLww : [];
   const create = (/** @type {string} */ type) =>
     button(`New ${COLLECTIONS[type].title}`, () => (panel.creating = type));
   return h(
@@ -204,7 +217,8 @@ function tools(found) {
       "div.row",
       {},
       button(label, edit, "primary"),
-      values.length > 0 ? button("Delete", ask, "danger") : panel.sort === "" && types.map(create),
+      values.length > 0 && panel.sort === "" && renameButton(bucket, panel),
+      values.length > 0 ? button("Delete", ask, "danger") : panel.sort === "" && collectionsOf(bucket).map(create),
     ),
     values.length > 0 && panel.viewer.switcher(values.map(({ bytes }) => bytes)),
   );
@@ -226,6 +240,7 @@ function rebase(draft, found) {
 
 function cancel() {
   [panel.draft, panel.creating] = [null, ""];
+  panel.newName = null;
   panel.task.cancel();
 }
 

@@ -51,7 +51,12 @@ function browser(bucket) {
   const [key, sort] = ["key", "sort"].map((name) => percentEncode(percentDecode(parameter(name))));
   const query = bucket.mode === "available" && reads !== READS[0] ? "&r=1" : "";
   const onsubmit = () =>
-    go("keys", { bucket: bucket.name, match: parameter("match"), key: percentEncode(bytesOf(typed)) });
+    go("keys", {
+      bucket: bucket.name,
+      match: parameter("match"),
+      type: parameter("type"),
+      key: percentEncode(bytesOf(typed)),
+    });
   const opener = h(
     "form.row.opener",
     { onsubmit },
@@ -61,7 +66,7 @@ function browser(bucket) {
   return [
     query !== "" && notice("info", "One replica answers alone. That works without a quorum, but may show old values."),
     h(
-      `div.columns.wide-right.${key && "open"}`,
+      `div.columns.wide-right.browser.${key && "open"}`,
       {},
       card("Keys", null, h("div.stack", {}, keyTree(bucket, query, key, sort), opener)),
       key === ""

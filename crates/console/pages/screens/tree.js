@@ -2,14 +2,29 @@
 
 import { call, segment } from "../api.js";
 import { isLww } from "../data/cluster.js";
+import { COLLECTIONS, collectionsOf } from "../data/collections.js";
+import { Details } from "../data/details.js";
 import { run } from "../data/redis.js";
 import { h } from "../dom.js";
 import { Search } from "../parts/search.js";
-import { button, empty, field, muted } from "../parts/widgets.js";
+import { button, choice, empty, field, muted, notice } from "../parts/widgets.js";
 import { go, href, parameter } from "../place.js";
-import { ONCE, poll, whileShown } from "../poll.js";
-import { bytesOf, count, keyText, percentDecode, percentEncode, recordName, utf8 } from "../text.js";
+import { ONCE, forget, poll, whileShown } from "../poll.js";
+import {
+  bytesOf,
+  count,
+  keyText,
+  percentDecode,
+  percentEncode,
+  plural,
+  recordName,
+  size,
+  timeUntil,
+  utf8,
+} from "../text.js";
+import { Removal } from "./removal.js";
 
+/** @import { Detail } from "../data/details.js" */
 /** @import { Child } from "../dom.js" */
 /** @import { Bucket } from "../documents.js" */
 
@@ -22,6 +37,7 @@ const ROWS_AT_ONCE = 100;
 /** So few keys are shown with all folders open. */
 const FEW_KEYS = 20;
 const IS_PATTERN = /[*?[]/;
+const ANY_TYPE = "any";
 const ORDER = new Intl.Collator("en", { numeric: true });
 
 class Tree {
@@ -31,40 +47,73 @@ class Tree {
   rows = new Map();
   /** @type {{of: Entry[], sorted: Entry[]}} */
   cache = { of: [], sorted: [] };
+  /** @type {Removal | null} */
+  removal = null;
+  /** How many keys the last removal has deleted. */
+  deleted = 0;
 
   /**
    * @param {Bucket} bucket
    * @param {string} match A prefix or a pattern.
+   * @param {string} type A reply of TYPE; empty for any.
    * @param {string} query
    */
-  constructor(bucket, match, query) {
+  constructor(bucket, match, type, query) {
     this.bucket = bucket;
     this.separator = bucket.api === "etcd" ? SLASH : COLON;
     this.match = match;
     this.typed = match;
+    this.type = type;
+    this.details = new Details(bucket.name);
+    this.hasDetails = takesCommands(bucket, query);
     const pattern = IS_PATTERN.test(match) ? match : `${match.replaceAll("\\", "\\\\")}*`;
     const path = `v1/keys/${segment(encodeURIComponent(bucket.name))}?limit=${PAGE_KEYS}${query}`;
     const filter = match && `&match=${percentEncode(bytesOf(pattern))}`;
     /** @param {string} [start] */
-    const fetchPage = async (start = "") => {
+    this.fetchPage = async (start = "") => {
       const { json } = await call("GET", `${path}${filter}&start=${encodeURIComponent(start)}`);
       /** @type {Entry[]} */
       const listed = json.items;
       // The elements of a hash or set are records of their own, whose sort keys begin with the byte 1.
       const items = listed.map(({ key, sort }) => ({ key, sort: isLww(bucket) && sort.startsWith("%01") ? "" : sort }));
       return {
-        items: distinct(items),
+        items: await ofType(bucket.name, distinct(items), type),
         next: json.next,
         examined: json.examined ?? listed.length,
         share: json.share_done,
       };
     };
-    this.start = () => new Search(FOUND_AT_ONCE, fetchPage);
-    this.search = this.start();
+    this.search = new Search(FOUND_AT_ONCE, this.fetchPage);
   }
 
   stop() {
     this.search.stop();
+    this.details.stop();
+    this.removal?.stop();
+  }
+
+  restart() {
+    this.stop();
+    this.search = new Search(FOUND_AT_ONCE, this.fetchPage);
+    this.details = new Details(this.bucket.name);
+    this.removal = null;
+    this.deleted = 0;
+  }
+
+  previewRemoval() {
+    this.removal = new Removal(this.bucket.name, this.fetchPage, (deleted) => {
+      this.restart();
+      this.deleted = deleted;
+      if (deleted > 0) forget("value ");
+    });
+  }
+
+  /**
+   * The address of this search, or of one that differs from it.
+   * @param {Record<string, string>} changes
+   */
+  place(changes) {
+    return { bucket: this.bucket.name, match: this.match, type: this.type, ...changes };
   }
 
   entries() {
@@ -80,6 +129,34 @@ class Tree {
 /** @param {Entry[]} entries */
 const distinct = (entries) => [...new Map(entries.map((entry) => [`${entry.key} ${entry.sort}`, entry])).values()];
 
+/**
+ * Redis's commands don't reach etcd's keys, and always read from a quorum.
+ * @param {Bucket} bucket
+ * @param {string} query
+ */
+const takesCommands = (bucket, query) => bucket.api !== "etcd" && query === "";
+
+/**
+ * @param {string} bucket
+ * @param {Entry[]} entries
+ * @param {string} type Empty for any.
+ */
+async function ofType(bucket, entries, type) {
+  if (type === "" || entries.length === 0) return entries;
+  const questions = entries.map(({ key }) => ["TYPE", percentDecode(key)]);
+  const replies = await run(bucket, questions);
+  return entries.filter(({ sort }, at) => (sort === "" ? replies[at].status : "string") === type);
+}
+
+/** @param {Detail} detail */
+function described({ type, length, expiresAt }) {
+  if (type === undefined) return "";
+  if (type === "none") return "gone";
+  const noun = COLLECTIONS[type]?.noun;
+  const amount = length !== undefined && (noun ? plural(length, noun) : size(length));
+  return [type, amount, expiresAt && `ttl ${timeUntil(expiresAt)}`].filter(Boolean).join(" · ");
+}
+
 /** @type {Tree | null} */
 let shown = null;
 
@@ -90,9 +167,11 @@ let shown = null;
  */
 export function noteKey({ bucket, key, sort }, exists) {
   if (shown?.bucket.name !== bucket) return;
-  const { search, match } = shown;
+  const { search, match, type, details } = shown;
+  details.known.delete(key);
   if (!exists) search.items = search.items.filter((entry) => entry.key !== key || entry.sort !== sort);
-  else if (key.startsWith(percentEncode(bytesOf(match)))) search.items = [...search.items, { key, sort }];
+  else if (type === "" && key.startsWith(percentEncode(bytesOf(match))))
+    search.items = [...search.items, { key, sort }];
 }
 
 /**
@@ -103,30 +182,46 @@ export function noteKey({ bucket, key, sort }, exists) {
  */
 export function keyTree(bucket, query, key, sort) {
   const match = parameter("match");
-  const tree = whileShown(`tree ${bucket.name} ${query} ${match}`, () => new Tree(bucket, match, query));
+  const types = takesCommands(bucket, query) ? ["string", ...collectionsOf(bucket)] : [];
+  const type = types.find((type) => type === parameter("type")) ?? "";
+  const tree = whileShown(`tree ${bucket.name} ${query} ${type} ${match}`, () => new Tree(bucket, match, type, query));
   shown = tree;
   const onsubmit = () => {
-    tree.stop();
-    if (tree.typed === match) tree.search = tree.start();
-    go("keys", { bucket: bucket.name, match: tree.typed });
+    if (tree.typed === match) tree.restart();
+    else tree.stop();
+    go("keys", tree.place({ match: tree.typed }));
   };
+  const choose = (/** @type {string} */ type) =>
+    go("keys", tree.place({ match: tree.typed, type: type === ANY_TYPE ? "" : type }));
   const { search } = tree;
   const entries = tree.entries();
   // The pages of a consistent bucket don't say how far they are, but its keys are counted.
-  const size = async () => ({ json: (await run(bucket.name, [["DBSIZE"]]))[0], bytes: 0 });
+  const countKeys = async () => ({ json: (await run(bucket.name, [["DBSIZE"]]))[0], bytes: 0 });
   const isCounted = bucket.mode === "consistent" && bucket.api !== "etcd";
-  const total = isCounted && search.next ? poll(`size ${bucket.name}`, ONCE, size).data : undefined;
+  const total = isCounted && search.next ? poll(`size ${bucket.name}`, ONCE, countKeys).data : undefined;
+  const canRemove = tree.hasDetails && match !== "" && entries.length > 0;
+  const found = () => [
+    tree.deleted > 0 && notice("good", `Deleted ${plural(tree.deleted, "key")}.`),
+    h("div.stack", {}, search.view("key", entries.length, total)),
+    entries.length > 0
+      ? h("ul.keys", {}, level(tree, entries, "", { key, sort }))
+      : search.next === null && empty(match === "" && type === "" ? "The bucket is empty." : "No key matches."),
+    canRemove &&
+      h(
+        "div.row",
+        {},
+        button("Delete matching keys…", () => tree.previewRemoval(), "plain.danger"),
+      ),
+  ];
   return [
     h(
       "form.row.opener",
       { onsubmit },
       field("Prefix or pattern", tree.typed, (text) => (tree.typed = text), { placeholder: "user: or *:cart" }),
+      types.length > 1 && choice("Type", type || ANY_TYPE, [ANY_TYPE, ...types], choose),
       h("button", {}, "Find"),
     ),
-    h("div.stack", {}, search.view("key", entries.length, total)),
-    entries.length > 0
-      ? h("ul.keys", {}, level(tree, entries, "", { key, sort }))
-      : search.next === null && empty(match === "" ? "The bucket is empty." : "No key matches."),
+    h("div.stack", {}, tree.removal ? tree.removal.view() : found()),
   ];
 }
 
@@ -151,10 +246,11 @@ function level(tree, entries, prefix, open) {
   const leaves = entries.filter(({ key }) => !inFolders.has(folderOf(tree, key, prefix)));
   const [most, all] = [tree.rows.get(prefix) ?? ROWS_AT_ONCE, folders.length + leaves.length];
   const leaf = (/** @type {Entry} */ { key, sort }) => {
-    const target = href("keys", { bucket: tree.bucket.name, match: tree.match, key, sort });
+    const target = href("keys", tree.place({ key, sort }));
     const current = key === open.key && sort === open.sort && "true";
     const name = recordName(key.slice(prefix.length) || key, sort, 80);
-    return h("li", {}, h("a", { href: target, "aria-current": current }, name));
+    const detail = tree.hasDetails && sort === "" && h("small.muted", {}, described(tree.details.of(key)));
+    return h("li.leaf", {}, h("a", { href: target, "aria-current": current }, name), detail);
   };
   const more = () => tree.rows.set(prefix, most + ROWS_AT_ONCE);
   return [
@@ -192,7 +288,7 @@ function folder(tree, entries, parent, first, open, isAlone) {
   const isPartial = tree.search.next !== null;
   const text = utf8(percentDecode(name));
   const match = text !== null && IS_PATTERN.test(text) ? `${text.replace(/[*?[\\]/g, "\\$&")}*` : text;
-  const narrow = isPartial && match !== null && match !== tree.match && { bucket: tree.bucket.name, match };
+  const narrow = isPartial && match !== null && match !== tree.match && tree.place({ match });
   return h(
     "li",
     {},

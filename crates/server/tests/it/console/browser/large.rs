@@ -111,6 +111,9 @@ impl Api {
                     body.len()
                 );
                 drop(stream.write_all(format!("{head}\r\n\r\n{body}").as_bytes()));
+            } else if line.ends_with(" HTTP/1.1") {
+                self.requests.fetch_add(1, Ordering::Relaxed);
+                drop(stream.write_all(b"HTTP/1.1 404 Not Found\r\nconnection: close\r\ncontent-length: 0\r\n\r\n"));
             }
         }
     }

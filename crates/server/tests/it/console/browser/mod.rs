@@ -8,6 +8,7 @@ mod etcd;
 mod keys;
 mod lab;
 mod large;
+mod managing;
 mod merging;
 mod reading;
 mod screens;
