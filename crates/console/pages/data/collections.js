@@ -13,10 +13,12 @@ import { bytesIn } from "./redis.js";
  * @typedef {object} Row
  * @property {Uint8Array} name
  * @property {Uint8Array} value
+ * @property {number} [index] Its place in a list or sorted set.
+ * @property {number | null} [expiresAt] Of a hash's field, by the browser's clock.
  * @property {Row[]} [fields] Those of a stream's entry.
  */
 
-/** @typedef {{key: Uint8Array, start: string, count: number, pattern: string}} PageWanted */
+/** @typedef {{key: Uint8Array, start: string, count: number, pattern: string, isBackwards?: boolean}} PageWanted */
 /** @typedef {{check: Check | null, writes: Command[]}} Change */
 
 /**
@@ -27,6 +29,7 @@ import { bytesIn } from "./redis.js";
  * @property {string} value The title of the values.
  * @property {boolean} isNamedByUser
  * @property {boolean} canMatch
+ * @property {boolean} [isIndexed] Without a pattern, a page starts at an index, and may run backwards.
  * @property {string} length The command that counts the elements.
  * @property {(wanted: PageWanted) => Command} read
  * @property {(reply: Reply, wanted: PageWanted) => {rows: Row[], next: string | null}} page
@@ -54,16 +57,22 @@ const scan = (command, { key, start, count, pattern }) =>
 const afterScan = (cursor) => (cursor === "0" ? null : cursor);
 
 /**
- * A range has one element more than its page, which tells whether another page follows.
- * @type {(command: string, wanted: PageWanted) => Command}
+ * The lowest and highest index of a page. It has one element more than is shown, which tells whether another follows.
+ * @type {(wanted: PageWanted) => number[]}
  */
-const range = (command, { key, start, count }) => [command, key, Number(start), Number(start) + count];
+const bounds = ({ start, count, isBackwards }) =>
+  isBackwards ? [Math.max(0, Number(start) - count), Number(start)] : [Number(start), Number(start) + count];
 
-/** @type {(rows: Row[], wanted: PageWanted) => {rows: Row[], next: string | null}} */
-const ofRange = (rows, { start, count }) => ({
-  rows: rows.slice(0, count),
-  next: rows.length > count ? String(Number(start) + count) : null,
-});
+/** @type {(command: string, wanted: PageWanted) => Command} */
+const range = (command, wanted) => [command, wanted.key, ...bounds(wanted)];
+
+/** @type {(ascending: Row[], wanted: PageWanted) => {rows: Row[], next: string | null}} */
+function ofRange(ascending, wanted) {
+  const [lowest] = bounds(wanted);
+  const rows = ascending.map((row, at) => ({ ...row, index: lowest + at }));
+  if (wanted.isBackwards) rows.reverse();
+  return { rows: rows.slice(0, wanted.count), next: rows[wanted.count]?.index.toString() ?? null };
+}
 
 /** @type {(flat: Reply[]) => Row[]} */
 const pairs = (flat) =>
@@ -109,11 +118,12 @@ export const COLLECTIONS = {
     value: "Value",
     isNamedByUser: false,
     canMatch: false,
+    isIndexed: true,
     length: "LLEN",
     read: (wanted) => range("LRANGE", wanted),
     page: (/** @type {Reply[]} */ values, wanted) =>
       ofRange(
-        values.map((value, at) => ({ name: bytesIn(Number(wanted.start) + at), value: bytesIn(value) })),
+        values.map((value, at) => ({ name: bytesIn(bounds(wanted)[0] + at), value: bytesIn(value) })),
         wanted,
       ),
     add: (key, { value }) => ({ check: null, writes: [["RPUSH", key, value]] }),
@@ -149,6 +159,7 @@ export const COLLECTIONS = {
     value: "Score",
     isNamedByUser: true,
     canMatch: true,
+    isIndexed: true,
     length: "ZCARD",
     read: (wanted) => (wanted.pattern ? scan("ZSCAN", wanted) : [...range("ZRANGE", wanted), "WITHSCORES"]),
     page: (reply, wanted) =>

@@ -2,12 +2,14 @@
 
 import { ApiError, asApiError } from "../api.js";
 import { size } from "../text.js";
-import { asJson, run } from "./redis.js";
+import { asJson, expiryIn, run } from "./redis.js";
 
 /** @import { Collection, PageWanted, Row } from "./collections.js" */
 
 /** If the elements are too long for one answer, a page has fewer. */
 const SMALLER_COUNTS = [50, 5, 1];
+/** A command over HTTP has at most 1,000 words. */
+const FIELDS_AT_ONCE = 500;
 const EXPORTED_AT_ONCE = 1000;
 /** An export is held in the tab's memory. */
 const EXPORTED_CHARACTERS_MAX = 64 << 20;
@@ -25,6 +27,37 @@ export async function readPage(bucket, type, wanted) {
   const count = SMALLER_COUNTS.find((count) => count < wanted.count);
   if (!isTooLarge || count === undefined) throw answer;
   return readPage(bucket, type, { ...wanted, count });
+}
+
+/**
+ * The index at which a page starts. A negative one counts from the end.
+ * @param {string} bucket
+ * @param {Collection} type
+ * @param {PageWanted} wanted Its start is empty for the first element in its direction.
+ */
+export async function firstIndex(bucket, type, { key, start, isBackwards }) {
+  const index = Number(start || (isBackwards ? -1 : 0));
+  if (index >= 0 && !isBackwards) return index;
+  const [length] = await run(bucket, [[type.length, key]]);
+  return Math.max(0, index < 0 ? length + index : Math.min(index, length - 1));
+}
+
+/**
+ * The fields of a hash in a consistent bucket, each with its expiry.
+ * @param {string} bucket
+ * @param {Uint8Array} key
+ * @param {Row[]} rows
+ * @returns {Promise<Row[]>}
+ */
+export async function withExpiries(bucket, key, rows) {
+  if (rows.length === 0) return rows;
+  const questions = [];
+  for (let at = 0; at < rows.length; at += FIELDS_AT_ONCE) {
+    const names = rows.slice(at, at + FIELDS_AT_ONCE).map(({ name }) => name);
+    questions.push(["HPTTL", key, "FIELDS", names.length, ...names]);
+  }
+  const leftMs = (await run(bucket, questions)).flat();
+  return rows.map((row, at) => ({ ...row, expiresAt: expiryIn(leftMs[at]) }));
 }
 
 /**

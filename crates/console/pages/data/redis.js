@@ -52,6 +52,14 @@ export const bytesIn = (reply) =>
 export const asJson = (bytes) => utf8(bytes) ?? { base64: toBase64(bytes) };
 
 /**
+ * An entry of a map, which RESP2 gives as names and values in turn.
+ * @param {Reply[]} map
+ * @param {string} name
+ * @returns {Reply} Undefined if there is none.
+ */
+export const entryIn = (map, name) => map.find((_, at) => at % 2 === 1 && map[at - 1] === name);
+
+/**
  * When something expires, by the browser's clock.
  * @param {Reply} leftMs The reply of PTTL, or a part of that of HPTTL.
  * @returns {number | null} Null for never.

@@ -2,62 +2,64 @@
 
 import { ApiError } from "../api.js";
 import { isLww } from "../data/cluster.js";
-import { HIDDEN, h } from "../dom.js";
-import { bytesOf, hexDump, utf8, visible } from "../text.js";
+import { decoded, reading } from "../decode/reading.js";
+import { h } from "../dom.js";
+import { bytesOf, hexDump, visible } from "../text.js";
 import { formatJson, fromEscaped, toEscaped } from "../words.js";
 import { area, button, notice, switcher } from "./widgets.js";
 
 /** @import { Bucket } from "../documents.js" */
 
+const FORMS = ["decoded", "JSON", "text", "hex"];
 const SHOWN_FIRST = 2048;
 const SHOWN_MAX = 65_536;
 const EDITED_BYTES_MAX = 1 << 20;
 /** With escapes, a byte may take four characters. */
 const ESCAPED_BYTES_MAX = 65_536;
-/** Joiners and tags within an emoji or a word that is not ASCII. They show in its shape. */
-const JOINERS = /(?<=\P{ASCII})(?:\p{Join_Control}|[\u{e0020}-\u{e007f}])/gu;
-
-/** @type {WeakMap<Uint8Array, {text: string | null, json: string | null, isPlain: boolean}>} */
-const readings = new WeakMap();
 
 /**
- * A value as text and as JSON, kept because the page is drawn often. Plain text survives a text area, which would
- * change line ends and hide what can't be seen.
+ * The forms in which a value can be shown, the most readable first.
  * @param {Uint8Array} bytes
  */
-function reading(bytes) {
-  const known = readings.get(bytes);
-  if (known) return known;
-  const text = utf8(bytes);
-  const isPlain = text !== null && text.replace(JOINERS, "").search(HIDDEN) < 0;
-  const read = { text, json: text && formatJson(text), isPlain };
-  readings.set(bytes, read);
-  return read;
+function formsOf(bytes) {
+  if (decoded(bytes)) return ["decoded", "hex"];
+  return reading(bytes).json ? ["JSON", "text", "hex"] : ["text", "hex"];
 }
 
-/** Shows the start of values as formatted JSON, as text, or in hex. */
+/** Shows the start of values: decoded, as formatted JSON, as text, or in hex. */
 export class Viewer {
-  form = "JSON";
+  /** Empty until the user has chosen one. */
+  form = "";
   shown = SHOWN_FIRST;
 
   /**
-   * @param {Uint8Array} bytes
+   * @param {Uint8Array} stored
    * @param {string} ifCut Where the rest of a long value can be seen.
    */
-  view(bytes, ifCut) {
-    const { text: stored, json } = reading(bytes);
-    const text = this.form === "hex" ? null : (this.form === "JSON" && json) || stored;
+  view(stored, ifCut) {
+    const content = this.form === "hex" ? null : decoded(stored);
+    const bytes = content?.bytes ?? stored;
+    const text = content ? content.text : this.textOf(stored);
     const [length, shown] = text === null ? [bytes.length, this.shown / 4] : [text.length, this.shown];
     const more = this.shown < SHOWN_MAX ? button("Show more", () => (this.shown = SHOWN_MAX), "plain") : ifCut;
     const start = text === null ? hexDump(bytes.subarray(0, shown)) : visible(text.slice(0, shown), "lines");
     const cut = length > shown && h("p.muted", {}, "This is only its start. ", more);
-    return [h("pre.data", { tabindex: 0 }, start), cut];
+    const origin = content && h("p.muted.note", {}, `Decoded from ${content.from}. “hex” shows the stored bytes.`);
+    return [h("pre.data", { tabindex: 0 }, start), cut, origin];
+  }
+
+  /** @param {Uint8Array} bytes */
+  textOf(bytes) {
+    const { text, json } = reading(bytes);
+    if (this.form === "hex") return null;
+    return this.form === "text" ? text : json || text;
   }
 
   /** @param {Uint8Array[]} values All that are shown. */
   switcher(values) {
-    const forms = values.some((bytes) => reading(bytes).json) ? ["JSON", "text", "hex"] : ["text", "hex"];
-    return switcher(forms.includes(this.form) ? this.form : "text", forms, (form) => (this.form = form));
+    const possible = values.flatMap(formsOf);
+    const forms = FORMS.filter((form) => possible.includes(form));
+    return switcher(forms.includes(this.form) ? this.form : forms[0], forms, (form) => (this.form = form));
   }
 }
 

@@ -2,22 +2,23 @@
 
 import { ApiError } from "../api.js";
 import { COLLECTIONS } from "../data/collections.js";
-import { exportElements, readPage } from "../data/elements.js";
+import { exportElements, firstIndex, readPage, withExpiries } from "../data/elements.js";
 import { bytesIn, change, expiryIn, run, send } from "../data/redis.js";
 import { focusOn, h } from "../dom.js";
 import { download } from "../parts/download.js";
 import { replicas } from "../parts/replicas.js";
-import { cursorPages, table } from "../parts/table.js";
+import { cursorPages, paged } from "../parts/table.js";
 import { Text, Viewer, raceNote, secondsIn } from "../parts/value.js";
-import { badge, button, empty, field, loaded, muted, notice } from "../parts/widgets.js";
+import { badge, button, empty, field, loaded, muted, notice, switcher } from "../parts/widgets.js";
 import { ONCE, poll, whileShown } from "../poll.js";
-import { bytesOf, count, oneLine, percentDecode, percentEncode, plural, size, timeUntil, toBase64 } from "../text.js";
+import { bytesOf, oneLine, percentDecode, percentEncode, plural, size, timeUntil, toBase64 } from "../text.js";
+import { elements } from "./elements.js";
+import { groups } from "./groups.js";
 import { renameButton } from "./rename.js";
 
 /** @import { Change, Collection, Row } from "../data/collections.js" */
 /** @import { Check, Command, Reply } from "../data/redis.js" */
 /** @import { Bucket } from "../documents.js" */
-/** @import { Column } from "../parts/table.js" */
 /** @import { Task } from "../parts/task.js" */
 
 /**
@@ -46,12 +47,18 @@ const PAGE_ELEMENTS = 50;
 const [MATCHED_AT_ONCE, SCANS_MAX] = [500, 20];
 /** A longer name is shown like a value, and not in the title. Job queues keep whole jobs in their members. */
 const NAME_BYTES_MAX = 40;
+const DIRECTIONS = ["forwards", "backwards"];
+const FIELDS_AT_ONCE = 10;
 const IF_CUT = "A download of the key has all of it.";
 
 /** What the user is doing with the collection. */
 class Work {
   typed = "";
   pattern = "";
+  typedFrom = "";
+  /** The index of the first page; empty for one end. */
+  from = "";
+  isBackwards = false;
   viewer = new Viewer();
   /** @type {Row | null} The element that is open, as it was read. */
   row = null;
@@ -118,9 +125,10 @@ class Work {
 export function collectionPanel(bucket, panel) {
   const work = whileShown(`collection ${panel.name} ${panel.creating}`, () => new Work(bucket, panel));
   if (panel.creating) return [panel.task.view(), element(work, COLLECTIONS[panel.creating])];
-  const { start, pager } = cursorPages(`elements ${panel.name} ${work.pattern}`);
+  const selection = `${work.from} ${work.isBackwards} ${work.pattern}`;
+  const { start, pager } = cursorPages(`elements ${panel.name} ${selection}`);
   const name = `value ${panel.name} elements`;
-  const source = poll(`${name} ${start} ${work.pattern}`, ONCE, () => fetchPage(work, start));
+  const source = poll(`${name} ${start} ${selection}`, ONCE, () => fetchPage(work, start));
   const onkeydown = (/** @type {KeyboardEvent} */ event) => void (event.key === "Escape" && work.open(null));
   return loaded(source, (page) => {
     if (page === "other") return empty("The key is no collection any more. Choose “Read again”.");
@@ -135,9 +143,10 @@ export function collectionPanel(bucket, panel) {
       panel.task.view(),
       work.ttl !== null && expiry(work, page),
       (work.row || work.draft) && element(work, page.type),
-      elements(work, page),
+      page.type.isIndexed && work.pattern === "" && position(work),
+      elements(page, (row) => work.open(row)),
       pager(page.next),
-      measured && measured.groups.length > 0 && groups(measured.groups),
+      measured && measured.groups.length > 0 && groups(bucket.name, panel.key, measured.groups),
     );
   });
 }
@@ -147,7 +156,7 @@ export function collectionPanel(bucket, panel) {
  * @param {string} start
  * @returns {Promise<{json: Page | "other", bytes: number}>}
  */
-async function fetchPage({ bucket, key, pattern }, start) {
+async function fetchPage({ bucket, key, pattern, from, isBackwards }, start) {
   // The revision is read first, so it is never newer than the elements.
   /** @type {Command[]} */
   const first = bucket.mode === "consistent" ? [["TORC.REVISION", key]] : [];
@@ -157,12 +166,17 @@ async function fetchPage({ bucket, key, pattern }, start) {
   const type = COLLECTIONS[status];
   if (type === undefined) return { json: "other", bytes: 0 };
   const expiresAt = expiryIn(leftMs);
-  const wanted = { key, start, count: pattern ? MATCHED_AT_ONCE : PAGE_ELEMENTS, pattern };
+  const wanted = { key, start, count: pattern ? MATCHED_AT_ONCE : PAGE_ELEMENTS, pattern, isBackwards };
+  if (type.isIndexed && pattern === "") {
+    wanted.start = String(await firstIndex(bucket.name, type, { ...wanted, start: start || from }));
+  }
+  const hasExpiries = type === COLLECTIONS.hash && bucket.mode === "consistent";
   for (let scans = 1; ; scans++) {
     const { rows, next, count } = await readPage(bucket.name, type, wanted);
     if (rows.length > 0 || next === null || scans === SCANS_MAX) {
       const revision = first.length > 0 ? replies[0] : null;
-      return { json: { type, rows, next, revision, expiry, expiresAt }, bytes: 0 };
+      const shown = hasExpiries ? await withExpiries(bucket.name, key, rows) : rows;
+      return { json: { type, rows: shown, next, revision, expiry, expiresAt }, bytes: 0 };
     }
     wanted.start = next;
     wanted.count = count;
@@ -261,21 +275,19 @@ function expiry(work, { expiry }) {
 }
 
 /**
+ * Where a list or sorted set is opened, and in which direction.
  * @param {Work} work
- * @param {Page} page
  */
-function elements(work, { type, rows, next }) {
-  const opener = (/** @type {Row} */ row, /** @type {Uint8Array} */ label) =>
-    button(label.length > 0 ? oneLine(label, 80) : muted("(empty)"), () => work.open(row), "plain.data");
-  /** @type {Column<Row>[]} */
-  const columns = type.name
-    ? [
-        [type.name, (row) => opener(row, row.name)],
-        [type.value, ({ value }) => oneLine(value, 80)],
-      ]
-    : [[type.value, (row) => opener(row, row.value)]];
-  const ifEmpty = next !== null ? "None in this stretch, but the key goes on." : "There are none, or no more.";
-  return table("Elements", rows, columns, ifEmpty, 100);
+function position(work) {
+  const turn = (/** @type {string} */ direction) => (work.isBackwards = direction === DIRECTIONS[1]);
+  const attributes = { pattern: "-?[0-9]{1,15}", title: "A whole number", placeholder: "0 is the first, -1 the last" };
+  return h(
+    "form.row.opener",
+    { onsubmit: () => (work.from = work.typedFrom) },
+    field("From index", work.typedFrom, (text) => (work.typedFrom = text), attributes),
+    h("button", {}, "Go"),
+    switcher(DIRECTIONS[Number(work.isBackwards)], DIRECTIONS, turn),
+  );
 }
 
 /**
@@ -323,8 +335,12 @@ function element(work, type) {
   if (row === null) return null;
   const remove = () => work.apply(type.remove(key, row));
   const drop = () => panel.task.ask(`Delete this ${type.noun}?`, "Yes, delete", remove, "Deleted.");
+  const { shown: fields, pager } = paged(`fields ${panel.name}`, row.fields ?? [], FIELDS_AT_ONCE);
+  const values = row.fields ? fields.map(({ value }) => value) : [row.value];
   return frame(
-    work.viewer.view(row.value, IF_CUT),
+    row.fields
+      ? [fields.map(({ name, value }) => [oneLine(name), work.viewer.view(value, IF_CUT)]), pager]
+      : work.viewer.view(row.value, IF_CUT),
     h(
       "div.row.between",
       {},
@@ -334,28 +350,10 @@ function element(work, type) {
         type.edit && button(Text.canHold(row.value) ? "Edit" : "Replace", () => work.edit(row), "primary"),
         button("Close", close),
         button("Delete", drop, "danger"),
-        muted(size(row.value.length)),
+        !row.fields && muted(size(row.value.length)),
       ),
-      work.viewer.switcher(hasLongName ? [row.name, row.value] : [row.value]),
+      work.viewer.switcher(hasLongName ? [row.name, ...values] : values),
     ),
     isField && work.bucket.conflict === "merge" && replicas(work.bucket, panel.key, `%01${percentEncode(row.name)}`),
   );
-}
-
-/** @param {Reply[][]} all Each group as XINFO GROUPS gives it: names and values in turn. */
-function groups(all) {
-  /** @type {(name: string) => (group: Reply[]) => Element | string} */
-  const cell = (name) => (group) => {
-    const value = group.find((_, at) => at % 2 === 1 && group[at - 1] === name) ?? "–";
-    return typeof value === "number" ? count(value) : oneLine(bytesIn(value), 80);
-  };
-  /** @type {Column<Reply[]>[]} */
-  const columns = [
-    ["Consumer group", cell("name")],
-    ["Consumers>", cell("consumers")],
-    ["Pending>", cell("pending")],
-    ["Lag>", cell("lag")],
-    ["Last delivered", cell("last-delivered-id")],
-  ];
-  return table("Consumer groups", all, columns, "", 10);
 }

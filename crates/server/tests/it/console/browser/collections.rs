@@ -153,7 +153,7 @@ fn lists_sets_sorted_sets_and_streams_are_paged_created_changed_and_deleted() {
     browser.click("Add entry");
     browser.fill("Fields and values", r#"city "New York""#);
     save(&browser);
-    browser.sees(".key table", r#""city" "New York""#);
+    browser.sees(".key table", "New York");
     look_at(&browser, "stream");
     browser.click("Next");
     delete(&browser, "1-0");
