@@ -16,6 +16,10 @@ const SHOWN_MAX = 65_536;
 const EDITED_BYTES_MAX = 1 << 20;
 /** With escapes, a byte may take four characters. */
 const ESCAPED_BYTES_MAX = 65_536;
+/** @type {Record<string, number>} */
+const UNIT_SECONDS = { s: 1, m: 60, h: 3600, d: 86_400, w: 604_800 };
+/** A longer time to live is more likely a timestamp. */
+const TYPED_SECONDS_MAX = 999_999_999;
 
 /**
  * The forms in which a value can be shown, the most readable first.
@@ -121,12 +125,18 @@ export function raceNote(bucket, old, increment) {
 }
 
 /**
- * A time to live as the user has typed it.
+ * A time to live as the user has typed it: seconds, or a duration such as `1h30m`.
  * @param {string} text
  * @returns {number | null} Null for never.
  */
 export function secondsIn(text) {
-  if (text.trim().toLowerCase() === "never") return null;
-  if (/^[1-9]\d{0,8}$/.test(text.trim())) return Number(text);
-  throw new ApiError(0, "ttl", "the time to live is a whole number of seconds from 1, or the word never");
+  const typed = text.trim().toLowerCase();
+  if (typed === "never") return null;
+  let seconds = /^\d+$/.test(typed) ? Number(typed) : 0;
+  if (/^(\d+ ?(min|[smhdw]) ?)+$/.test(typed)) {
+    for (const [, number, unit] of typed.matchAll(/(\d+) ?(\w)/g)) seconds += Number(number) * UNIT_SECONDS[unit];
+  }
+  if (seconds >= 1 && seconds <= TYPED_SECONDS_MAX) return seconds;
+  const forms = "a whole number of seconds, a duration such as 15m, 1h30m or 7d, or the word never";
+  throw new ApiError(0, "ttl", `the time to live is from a second to 31 years: ${forms}`);
 }

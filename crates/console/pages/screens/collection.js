@@ -268,7 +268,10 @@ function expiry(work, { expiry }) {
   return h(
     "form.row.opener.panel",
     { onsubmit: work.panel.task.handler(save, "Saved.") || (() => {}) },
-    field("Seconds to live, or never", work.ttl ?? "", (text) => (work.ttl = text), { required: true }),
+    field("Seconds to live, or never", work.ttl ?? "", (text) => (work.ttl = text), {
+      required: true,
+      placeholder: "90, 15m, 1h or 7d",
+    }),
     h("button.primary", {}, "Save"),
     button("Cancel", () => work.open(null)),
   );

@@ -1,22 +1,21 @@
 // The command box: Redis commands in a bucket, with a history, and help from the node's command table.
 
 import { bucketList, chosenBucket, usualBucket } from "../data/cluster.js";
-import { bytesIn, run, send } from "../data/redis.js";
+import { bytesIn, send } from "../data/redis.js";
 import { h } from "../dom.js";
 import { Task } from "../parts/task.js";
-import { area, button, card, choice, empty, heading, loaded, muted, notice } from "../parts/widgets.js";
+import { area, button, card, choice, empty, heading, loaded, muted } from "../parts/widgets.js";
 import { go } from "../place.js";
-import { ONCE, poll, whileShown } from "../poll.js";
+import { whileShown } from "../poll.js";
 import { count, names, visible } from "../text.js";
 import { quoted, splitWords } from "../words.js";
+import { help } from "./help.js";
 
 /** @import { Reply } from "../data/redis.js" */
 
-/** @typedef {{name: string, summary: string, group: string, arity: number, flags: string[]}} Help */
-
 const HISTORY_ITEM = `torc-history ${location.pathname}`;
 const [HISTORY_MAX, HISTORY_CHARACTERS_MAX] = [100, 10_000];
-const [TRANSCRIPT_MAX, LINES_MAX, SHOWN_BYTES_MAX, HELP_MAX] = [30, 500, 4096, 12];
+const [TRANSCRIPT_MAX, LINES_MAX, SHOWN_BYTES_MAX] = [30, 500, 4096];
 /** How many characters of a command stand above its reply. */
 const ECHOED_MAX = 200;
 /** The arguments of these commands may be keys or passwords. */
@@ -31,11 +30,6 @@ const DESTROYS = [
   /^((copy|restore|restore-asking) .* replace |function load replace )/,
   /^(xgroup (destroy|delconsumer)|(function|script) (flush|delete|restore)|client kill)/,
 ];
-/** The command table is the same for all buckets. */
-const IN_MERGING =
-  "In this bucket increments add up, but two clients may get the same total. SET and DEL reset a counter. It refuses " +
-  "INCRBYFLOAT, SET NX, SPOP, commands on several sets, lists, sorted sets, scripts and the like.";
-const IN_AVAILABLE = "This bucket is available, so it refuses INCR, sets, lists, scripts and the like.";
 
 let typed = "";
 /** How many steps back in the history the box is, and what was typed before the first. */
@@ -63,7 +57,7 @@ export function commandBox() {
     ),
     loaded(bucketList(), () =>
       all.includes(bucket)
-        ? h("div.columns.wide-left.top.shell", {}, box(bucket), help(bucket), replies())
+        ? h("div.columns.wide-left.top.shell", {}, box(bucket), help(bucket, typed), replies())
         : empty("No bucket that you may read has this name."),
     ),
   );
@@ -223,47 +217,4 @@ function layOut(reply) {
   const bytes = bytesIn(reply);
   const rest = bytes.length > SHOWN_BYTES_MAX ? ` … of ${count(bytes.length)} bytes` : "";
   return [quoted(bytes.subarray(0, SHOWN_BYTES_MAX)) + rest];
-}
-
-/** @param {string} bucket */
-function help(bucket) {
-  const { mode, conflict } = bucketList().data?.buckets.find(({ name }) => name === bucket) ?? {};
-  const word = (typed.trim().split("\n").at(-1) ?? "").trim().split(/\s/)[0].toLowerCase();
-  const entry = (/** @type {Help} */ { name, summary, group, arity, flags }) => {
-    const words = Math.abs(arity) - 1;
-    const takes = `${words}${arity < 0 ? " or more" : ""} argument${words === 1 && arity > 0 ? "" : "s"}`;
-    const about = h("p.muted.note", {}, [group, takes, ...flags].join(" · "));
-    return h("li", {}, h("code", {}, h("strong", {}, name.toUpperCase())), " ", summary, about);
-  };
-  return card(
-    "Help",
-    "from the command table",
-    mode === "available" && notice("info", conflict === "merge" ? IN_MERGING : IN_AVAILABLE),
-    loaded(
-      poll("command table", ONCE, () => commandTable(bucket)),
-      (all) => {
-        if (word === "") return muted(`Type the start of a name, or a group: ${groupsOf(all).join(", ")}.`);
-        const found = all.filter(({ name, group }) => name.startsWith(word) || group === word);
-        if (found.length === 0) return muted("No command begins so.");
-        const most = found.some(({ group }) => group === word) ? found.length : HELP_MAX;
-        const rest = found.slice(most).map(({ name }) => name.toUpperCase());
-        return [h("ul.help", {}, found.slice(0, most).map(entry)), rest.length > 0 && muted(`Also ${names(rest)}.`)];
-      },
-    ),
-  );
-}
-
-/** @param {Help[]} all */
-const groupsOf = (all) => [...new Set(all.map(({ group }) => group))].sort();
-
-/** @param {string} bucket */
-async function commandTable(bucket) {
-  /** @type {Reply[][]} */
-  const [infos, docs] = await run(bucket, [["COMMAND"], ["COMMAND", "DOCS"]]);
-  const json = infos.map(([name, arity, flags]) => {
-    const doc = docs[docs.indexOf(name) + 1];
-    const [summary, group] = ["summary", "group"].map((field) => doc[doc.indexOf(field) + 1]);
-    return { name, summary, group, arity, flags: flags.map((/** @type {Reply} */ flag) => flag.status) };
-  });
-  return { json: json.sort((a, b) => (a.name < b.name ? -1 : 1)), bytes: 0 };
 }

@@ -280,7 +280,9 @@ function editor(draft, basis) {
       "div.row.opener",
       {},
       field("Content type", type(), (typed) => (draft.type = typed)),
-      field("Seconds to live, or never", draft.ttl, (ttl) => (draft.ttl = ttl), { placeholder }),
+      field("Seconds to live, or never", draft.ttl, (ttl) => (draft.ttl = ttl), {
+        placeholder: `${placeholder}; or 90, 1h, 7d`,
+      }),
       button("Save", panel.change(save, basis.values.length > 1 ? MERGED : "Saved."), "primary"),
       button("Cancel", cancel),
     ),

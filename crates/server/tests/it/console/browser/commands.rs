@@ -84,3 +84,22 @@ fn scripts_pops_and_commands_that_replace_a_key_ask_first_and_a_question_goes_wi
     browser.until("the question is gone", || browser.count("[role=alertdialog]") == 0);
     assert_eq!(redis.call("LLEN list"), Reply::Integer(1));
 }
+
+#[test]
+#[ignore = "needs Chromium: cargo xtask ci console"]
+fn the_help_shows_the_syntax_of_the_command_that_is_being_typed() {
+    let cluster = Cluster::start(&small(1));
+    let browser = Browser::start();
+    browser.open(&at(&cluster[0], "commands?bucket=strong"));
+    for (typed, syntax) in [
+        ("hse", "HSET key field value [field value ...]"),
+        ("linsert list ", "LINSERT key <BEFORE | AFTER> "),
+        ("xinfo cons", "XINFO CONSUMERS key group"),
+        ("set k", "SET key value [NX | XX"),
+    ] {
+        browser.fill("Command", typed);
+        browser.sees(".help", syntax);
+    }
+    assert_eq!(browser.count(".help li"), 1);
+    look_at(&browser, "syntax");
+}

@@ -113,3 +113,25 @@ fn a_typed_backslash_is_stored_or_refused() {
         assert_eq!(node.get(&format!("/v1/kv/strong/{key}")).text(), stored);
     }
 }
+
+#[test]
+#[ignore = "needs Chromium: cargo xtask ci console"]
+fn a_time_to_live_is_typed_with_units() {
+    let cluster = Cluster::start(&small(1));
+    let browser = Browser::start();
+    let mut redis = cluster[0].database(1);
+    redis.call("SET session a");
+    for refused in ["0h", "1h30", "1.5h", "500ms", "9999w"] {
+        open(&browser, &cluster[0], "strong", "session");
+        browser.click("Edit");
+        browser.fill(TTL, refused);
+        browser.click("Save");
+        browser.sees("[role=alert]", "a duration such as");
+        browser.click("Cancel");
+    }
+    assert_eq!(redis.call("TTL session"), Reply::Integer(-1));
+    browser.click("Edit");
+    browser.fill(TTL, "1d 1h30m");
+    save(&browser);
+    assert!(matches!(redis.call("TTL session"), Reply::Integer(91_600..=91_800)));
+}

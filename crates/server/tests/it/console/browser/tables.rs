@@ -192,3 +192,46 @@ fn a_filter_reaches_nested_attributes_and_names_with_a_dot() {
         });
     }
 }
+
+#[test]
+#[ignore = "needs Chromium: cargo xtask ci console"]
+fn an_item_is_typed_as_plain_json_with_all_its_digits_unless_a_type_would_be_lost() {
+    let cluster = Cluster::start(&small(1));
+    let browser = Browser::start();
+    let node = &cluster[0];
+    create_table(node);
+    let key = json!({ "user": { "S": "cy" }, "n": { "N": "7" } });
+    let stored = || ask(node, "GetItem", json!({ "Key": key }))["Item"].take();
+    browser.open(&at(node, "tables"));
+    browser.click("New item");
+    browser.click("plain JSON");
+    let plain = format!(r#"{{"user":"cy", "n" : 7, "all":[{LONG}, -1.5, "a\":", true, null, {{"S":"1"}}]}}"#);
+    browser.fill("The item in plain JSON", &plain);
+    browser.click("Save");
+    browser.sees(".item", "Saved.");
+    let all = json!([{ "N": LONG }, { "N": "-1.5" }, { "S": "a\":" }, { "BOOL": true }, { "NULL": true },
+        { "M": { "S": { "S": "1" } } }]);
+    assert_eq!(stored()["all"]["L"], all);
+
+    browser.click("Edit");
+    browser.click("plain JSON");
+    browser.sees(".item label", "in plain JSON");
+    look_at(&browser, "plain-item");
+    let text = browser.value("document.querySelector('.item textarea').value");
+    let changed = text.as_str().expect("a text").replace("true", "false");
+    browser.fill("The item in plain JSON", &changed);
+    browser.click("Save");
+    browser.sees(".item pre", "false");
+    assert_eq!(
+        stored()["all"]["L"].to_string(),
+        all.to_string().replacen("true", "false", 1)
+    );
+
+    browser.click("Edit");
+    browser.fill(EDITOR, r#"{"user":{"S":"cy"},"n":{"N":"7"},"tags":{"SS":["a"]}}"#);
+    browser.click("plain JSON");
+    browser.sees("[role=alert]", "has no sets");
+    browser.click("Save");
+    browser.sees(".item pre", "tags");
+    assert_eq!(stored()["tags"], json!({ "SS": ["a"] }));
+}
