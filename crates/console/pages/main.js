@@ -2,6 +2,7 @@
 
 import { hasKey, session, setKey } from "./api.js";
 import { addressOf, cluster, ownStatus } from "./data/cluster.js";
+import { isAdmin } from "./data/grants.js";
 import { focusOn, h, mount, redraw } from "./dom.js";
 import { lab } from "./lab/screen.js";
 import { button, notice } from "./parts/widgets.js";
@@ -40,6 +41,7 @@ const SCREENS = [
   { name: "users", title: "Users", view: users, icon: "M10 3a3 3 0 1 0 0 6 3 3 0 0 0 0-6M4 17c0-7 12-7 12 0" },
   { name: "lab", title: "Lab", view: lab, icon: "M7 3h6M8 3v5l-4.5 8 .7 1h11.6l.7-1L12 8V3M6 12.5h8" },
 ];
+const NEED_MONITOR = ["overview", "ring", "nodes", "activity", "backups"];
 const THEMES = ["auto", "light", "dark"];
 const THEME_ITEM = "torc-theme";
 
@@ -67,7 +69,7 @@ function page() {
         h("strong", {}, "Torc"),
         h("span", {}, cluster().data && `cluster ${cluster().data?.cluster}`),
       ),
-      h("nav", { "aria-label": "Screens" }, screens.map(link)),
+      h("nav", { "aria-label": "Screens" }, screens.filter(isOffered).map(link)),
       footer(),
     ),
     h(
@@ -77,6 +79,15 @@ function page() {
       guarded(current.view),
     ),
   );
+}
+
+/**
+ * A screen that the user's grants don't cover has no link. Its address still says which grant is missing.
+ * @param {{name: string}} screen
+ */
+function isOffered({ name }) {
+  if (name === "users") return isAdmin();
+  return !NEED_MONITOR.includes(name) || cluster().error?.code !== "forbidden";
 }
 
 function footer() {

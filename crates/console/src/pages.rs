@@ -28,7 +28,7 @@ const FILES: &[(&str, &[u8])] = files![
     "screens/item.js" "screens/users.js"
     "data/elements.js" "data/details.js" "parts/download.js" "screens/rename.js" "screens/removal.js"
     "screens/elements.js" "screens/groups.js" "decode/gzip.js" "decode/messagepack.js" "decode/reading.js"
-    "data/syntax.js" "data/plain.js" "screens/help.js"
+    "data/grants.js" "data/syntax.js" "data/plain.js" "screens/help.js"
     "lab/screen.js" "lab/control.js" "lab/guide.js" "lab/experiments.js" "lab/watch.js"
 ];
 

@@ -55,6 +55,12 @@ export const muted = (...content) => h("span.muted", {}, content);
 export const button = (label, action, kind = "") =>
   h(`button.${kind}`, { type: "button", onclick: action || null, "aria-disabled": !action && "true" }, label);
 
+/**
+ * Stands in place of the buttons that change a bucket.
+ * @param {string} bucket
+ */
+export const readOnly = (bucket) => muted(`Read-only: changes need the grant write:${bucket}.`);
+
 /** @param {string} name */
 export const nodeName = (name) => h(`span.node.${colourOf(name)}`, {}, name);
 

@@ -3,6 +3,7 @@
 import { call } from "../api.js";
 import { cluster, membersOf } from "../data/cluster.js";
 import { findingsOf } from "../data/health.js";
+import { isAdmin } from "../data/grants.js";
 import { focusOn, h } from "../dom.js";
 import { findingList } from "../parts/findings.js";
 import { table } from "../parts/table.js";
@@ -66,15 +67,14 @@ export function backups() {
     heading(
       "Backups",
       "The nodes write them in parallel, and verify each.",
-      button("Back up now", start(false), "primary"),
-      button("Full backup", start(true)),
+      isAdmin() && [button("Back up now", start(false), "primary"), button("Full backup", start(true))],
     ),
     task.view(),
     troubles(),
     loaded(status, (data) =>
       data.target === null
         ? notice("warn", "This node has no target for backups. Set backup.to at every node.")
-        : [summary(data), jobs(data.jobs), restoreForm(), stored(data.jobs)],
+        : [summary(data), jobs(data.jobs), restoreForm(), isAdmin() && stored(data.jobs)],
     ),
   );
 }
@@ -84,6 +84,7 @@ export function backups() {
  * @param {string} bucket
  */
 export function backupOf(bucket) {
+  if (!isAdmin()) return null;
   const task = whileShown("backup of a bucket", () => new Task(""));
   const start = () => order("POST", STATUS, {}).then(() => go("backups", { bucket }));
   return card(
@@ -136,7 +137,7 @@ function jobs(all) {
     screen().task.ask(`Cancel the ${running?.kind} that runs?`, "Yes, cancel it", () => order("DELETE", STATUS), "");
   return card(
     "Jobs",
-    running ? button(`Cancel the ${running.kind}`, cancel, "danger") : "The last one of each kind",
+    running && isAdmin() ? button(`Cancel the ${running.kind}`, cancel, "danger") : "The last one of each kind",
     // One child, however many they are: otherwise the table would move, and lose the keyboard's focus.
     failures.length > 0 && h("div.stack.failures", {}, failures),
     table(

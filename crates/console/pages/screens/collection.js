@@ -3,13 +3,14 @@
 import { ApiError } from "../api.js";
 import { COLLECTIONS } from "../data/collections.js";
 import { exportElements, firstIndex, readPage, withExpiries } from "../data/elements.js";
+import { mayWrite } from "../data/grants.js";
 import { bytesIn, change, expiryIn, run, send } from "../data/redis.js";
 import { focusOn, h } from "../dom.js";
 import { download } from "../parts/download.js";
 import { replicas } from "../parts/replicas.js";
 import { cursorPages, paged } from "../parts/table.js";
 import { Text, Viewer, raceNote, secondsIn } from "../parts/value.js";
-import { badge, button, empty, field, loaded, muted, notice, switcher } from "../parts/widgets.js";
+import { badge, button, empty, field, loaded, muted, notice, readOnly, switcher } from "../parts/widgets.js";
 import { ONCE, poll, whileShown } from "../poll.js";
 import { bytesOf, oneLine, percentDecode, percentEncode, plural, size, timeUntil, toBase64 } from "../text.js";
 import { elements } from "./elements.js";
@@ -227,6 +228,7 @@ function tools(work, { type, revision }, length) {
     panel.task.ask(`Delete this key with ${what}?`, "Yes, delete", apply, "Deleted.");
   };
   const save = async () => download(panel.key, "json", await exportElements(work.bucket.name, type, key));
+  const isWriter = mayWrite(work.bucket.name);
   const expire = () => {
     work.open(null);
     work.ttl = "";
@@ -238,10 +240,13 @@ function tools(work, { type, revision }, length) {
     h(
       "div.row.tools",
       {},
-      button(`Add ${type.noun}`, () => work.edit(null), "primary"),
-      button("Set expiry", expire),
-      renameButton(work.bucket, panel),
-      button("Delete key", (revision !== null || length !== undefined) && drop, "danger"),
+      isWriter === false && readOnly(work.bucket.name),
+      isWriter && [
+        button(`Add ${type.noun}`, () => work.edit(null), "primary"),
+        button("Set expiry", expire),
+        renameButton(work.bucket, panel),
+        button("Delete key", (revision !== null || length !== undefined) && drop, "danger"),
+      ],
       button("Download", panel.task.handler(save, ""), "plain"),
     ),
     type.canMatch &&
@@ -336,6 +341,7 @@ function element(work, type) {
     );
   }
   if (row === null) return null;
+  const isWriter = mayWrite(work.bucket.name);
   const remove = () => work.apply(type.remove(key, row));
   const drop = () => panel.task.ask(`Delete this ${type.noun}?`, "Yes, delete", remove, "Deleted.");
   const { shown: fields, pager } = paged(`fields ${panel.name}`, row.fields ?? [], FIELDS_AT_ONCE);
@@ -350,9 +356,9 @@ function element(work, type) {
       h(
         "div.row",
         {},
-        type.edit && button(Text.canHold(row.value) ? "Edit" : "Replace", () => work.edit(row), "primary"),
+        isWriter && type.edit && button(Text.canHold(row.value) ? "Edit" : "Replace", () => work.edit(row), "primary"),
         button("Close", close),
-        button("Delete", drop, "danger"),
+        isWriter && button("Delete", drop, "danger"),
         !row.fields && muted(size(row.value.length)),
       ),
       work.viewer.switcher(hasLongName ? [row.name, ...values] : values),

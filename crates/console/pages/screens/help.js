@@ -1,9 +1,10 @@
 // The help beside the command box: the commands that begin like the last line, with their syntax.
 
 import { bucketList } from "../data/cluster.js";
+import { mayWrite } from "../data/grants.js";
 import { commandTable } from "../data/syntax.js";
 import { h } from "../dom.js";
-import { card, loaded, muted, notice } from "../parts/widgets.js";
+import { card, loaded, muted, notice, readOnly } from "../parts/widgets.js";
 import { ONCE, poll } from "../poll.js";
 import { names } from "../text.js";
 
@@ -25,11 +26,14 @@ export function help(bucket, typed) {
   const line = typed.split("\n").findLast((line) => line.trim() !== "") ?? "";
   const words = line.trimStart().toLowerCase().split(/\s+/, 2);
   const load = async () => ({ json: await commandTable(bucket), bytes: 0 });
+  const isReader = mayWrite(bucket) === false;
+  const isOffered = (/** @type {Help} */ { flags }) => !isReader || !flags.includes("write");
   return card(
     "Help",
     "from the command table",
+    isReader && notice("info", readOnly(bucket), " Commands that write are not listed."),
     mode === "available" && notice("info", conflict === "merge" ? IN_MERGING : IN_AVAILABLE),
-    loaded(poll("command table", ONCE, load), (all) => matches(all, words)),
+    loaded(poll("command table", ONCE, load), (all) => matches(all.filter(isOffered), words)),
   );
 }
 

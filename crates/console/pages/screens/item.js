@@ -2,6 +2,7 @@
 
 import { ApiError, asApiError } from "../api.js";
 import { createItem, deleteItem, getItem, keyNames, typeOf, updateItem } from "../data/dynamodb.js";
+import { mayWrite } from "../data/grants.js";
 import { fromPlain, toPlain } from "../data/plain.js";
 import { HIDDEN, focusOn, h } from "../dom.js";
 import { Task } from "../parts/task.js";
@@ -104,14 +105,15 @@ export class ItemPanel {
     const text = draft ?? (item && textOf(this.table, item, TYPED));
     const rows = Math.min(20, (text ?? "").split("\n").length + 1);
     const save = task.handler(() => this.save(), "Saved.");
+    const isWriter = mayWrite(`ddb.${this.table.TableName}`);
     const forms = switcher(this.form, [TYPED, PLAIN], (form) => this.convert(form));
     const buttons =
       draft !== null
         ? [button("Save", save, "primary"), button("Cancel", () => (item ? (this.draft = null) : this.close()))]
         : [
-            item && button("Edit", () => this.edit(item), "primary"),
+            isWriter && item && button("Edit", () => this.edit(item), "primary"),
             button("Close", () => this.close()),
-            item && button("Delete", () => this.askToDelete(item), "danger"),
+            isWriter && item && button("Delete", () => this.askToDelete(item), "danger"),
           ];
     return card(
       item || draft === null ? "Item" : "New item",

@@ -4,6 +4,7 @@
 import { ApiError } from "../api.js";
 import { isLww } from "../data/cluster.js";
 import { COLLECTIONS, collectionsOf } from "../data/collections.js";
+import { mayWrite } from "../data/grants.js";
 import { lastExpiry, pathOf, read, remove, replace, stateOf, update, write } from "../data/record.js";
 import { focusOn, h } from "../dom.js";
 import { download } from "../parts/download.js";
@@ -11,7 +12,7 @@ import { dot, replicas } from "../parts/replicas.js";
 import { paged } from "../parts/table.js";
 import { Task } from "../parts/task.js";
 import { Text, Viewer, raceNote, secondsIn } from "../parts/value.js";
-import { badge, button, card, empty, field, loaded, muted, notice } from "../parts/widgets.js";
+import { badge, button, card, empty, field, loaded, muted, notice, readOnly } from "../parts/widgets.js";
 import { ONCE, forget, poll, refresh } from "../poll.js";
 import { clock, duration, percentDecode, recordName, size } from "../text.js";
 import { groupOf } from "./buckets.js";
@@ -130,6 +131,7 @@ function content(found) {
   const isConflict = values.length > 1 || (values.length === 1 && tombstones > 0);
   const keep = (/** @type {Value} */ value) =>
     isConflict &&
+    mayWrite(found.bucket.name) &&
     button(
       "Keep this one",
       panel.change(() => write(found, value), MERGED),
@@ -157,7 +159,7 @@ function content(found) {
 /**
  * @param {Value} value
  * @param {Read} found
- * @param {Element | false} keep
+ * @param {Element | false | null} keep
  */
 function sibling(value, { bucket, revision, skewMs }, keep) {
   const secondsLeft = Math.max(0, Date.parse(value.expires_at ?? "") - Date.now() - skewMs) / 1000;
@@ -194,10 +196,13 @@ function sibling(value, { bucket, revision, skewMs }, keep) {
 /** @param {Read} found */
 function tools(found) {
   const { values, bucket } = found;
+  const switcher = values.length > 0 && panel.viewer.switcher(values.map(({ bytes }) => bytes));
   if (bucket.api === "etcd") {
-    const switcher = values.length > 0 && panel.viewer.switcher(values.map(({ bytes }) => bytes));
     return h("div.row.between.tools", {}, muted("Only etcd’s clients change the keys of this bucket."), switcher);
   }
+  const isWriter = mayWrite(bucket.name);
+  if (isWriter === null) return null;
+  if (!isWriter) return h("div.row.between.tools", {}, readOnly(bucket.name), switcher);
   const canEdit = values.every(({ bytes }) => Text.canHold(bytes));
   const label = values.length === 0 ? "Write a value" : !canEdit ? "Replace" : values.length > 1 ? "Merge" : "Edit";
   const edit = () => {
@@ -220,7 +225,7 @@ function tools(found) {
       values.length > 0 && panel.sort === "" && renameButton(bucket, panel),
       values.length > 0 ? button("Delete", ask, "danger") : panel.sort === "" && collectionsOf(bucket).map(create),
     ),
-    values.length > 0 && panel.viewer.switcher(values.map(({ bytes }) => bytes)),
+    switcher,
   );
 }
 

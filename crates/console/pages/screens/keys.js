@@ -1,6 +1,7 @@
 // The key browser: the keys of a bucket that match a search, beside the key that is open.
 
 import { bucketList, chosenBucket, usualBucket } from "../data/cluster.js";
+import { mayWrite } from "../data/grants.js";
 import { h } from "../dom.js";
 import { card, choice, empty, field, heading, loaded, notice, switcher } from "../parts/widgets.js";
 import { go, parameter } from "../place.js";
@@ -60,7 +61,10 @@ function browser(bucket) {
   const opener = h(
     "form.row.opener",
     { onsubmit },
-    field("Open or create a key", typed, (text) => (typed = text), { required: true, placeholder: "cart:7" }),
+    field(mayWrite(bucket.name) === false ? "Open a key" : "Open or create a key", typed, (text) => (typed = text), {
+      required: true,
+      placeholder: "cart:7",
+    }),
     h("button", {}, "Open"),
   );
   return [

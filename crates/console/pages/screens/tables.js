@@ -2,11 +2,12 @@
 
 import { bucketList, chosenBucket } from "../data/cluster.js";
 import { ask, isSame, keyNames, keyOf, typeOf } from "../data/dynamodb.js";
+import { mayWrite } from "../data/grants.js";
 import { h } from "../dom.js";
 import { Search } from "../parts/search.js";
 import { table } from "../parts/table.js";
 import { Task } from "../parts/task.js";
-import { badge, button, card, choice, empty, heading, loaded, muted } from "../parts/widgets.js";
+import { badge, button, card, choice, empty, heading, loaded, muted, readOnly } from "../parts/widgets.js";
 import { go } from "../place.js";
 import { ONCE, poll, whileShown } from "../poll.js";
 import { bytesOf, oneLine, plural, size } from "../text.js";
@@ -195,10 +196,12 @@ function results(browser, entry) {
     ]);
   const more = names.length - ATTRIBUTES_MAX;
   const total = asked.operation === "Scan" && !asked.request.IndexName ? entry?.items : undefined;
+  const bucket = `ddb.${browser.table.TableName}`;
+  const isWriter = mayWrite(bucket);
   const ifEmpty = search.next === null ? "No item was found." : "None yet.";
   return card(
     "Items",
-    button("New item", () => panel.create(), "plain"),
+    isWriter === false ? readOnly(bucket) : isWriter && button("New item", () => panel.create(), "plain"),
     h(
       "div.stack.items",
       {},

@@ -4,6 +4,7 @@ import { call, segment } from "../api.js";
 import { isLww } from "../data/cluster.js";
 import { COLLECTIONS, collectionsOf } from "../data/collections.js";
 import { Details } from "../data/details.js";
+import { mayWrite } from "../data/grants.js";
 import { run } from "../data/redis.js";
 import { h } from "../dom.js";
 import { Search } from "../parts/search.js";
@@ -199,7 +200,7 @@ export function keyTree(bucket, query, key, sort) {
   const countKeys = async () => ({ json: (await run(bucket.name, [["DBSIZE"]]))[0], bytes: 0 });
   const isCounted = bucket.mode === "consistent" && bucket.api !== "etcd";
   const total = isCounted && search.next ? poll(`size ${bucket.name}`, ONCE, countKeys).data : undefined;
-  const canRemove = tree.hasDetails && match !== "" && entries.length > 0;
+  const canRemove = tree.hasDetails && match !== "" && entries.length > 0 && mayWrite(bucket.name);
   const found = () => [
     tree.deleted > 0 && notice("good", `Deleted ${plural(tree.deleted, "key")}.`),
     h("div.stack", {}, search.view("key", entries.length, total)),

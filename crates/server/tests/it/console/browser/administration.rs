@@ -52,7 +52,7 @@ fn a_user_is_created_gets_and_loses_grants_and_keys_and_is_dropped() {
 
 #[test]
 #[ignore = "needs Chromium: cargo xtask ci console"]
-fn a_reader_sees_collections_and_items_and_is_told_which_grant_a_change_needs() {
+fn a_reader_sees_collections_and_items_and_is_offered_no_change() {
     let cluster = Cluster::secured(&small(1));
     let browser = Browser::start();
     let mut redis = cluster[0].database(1);
@@ -62,21 +62,66 @@ fn a_reader_sees_collections_and_items_and_is_told_which_grant_a_change_needs() 
     let gateway = Gateway::of_user(&cluster, &reader);
     browser.open(&gateway.url.0);
     browser.click("user");
+    browser.sees(".key .tools", "write:strong");
     browser.click("name");
-    browser.click("Delete");
-    browser.click("Yes, delete");
-    browser.sees(".key .notice", "write:strong");
+    browser.sees(".panel pre", "Ana");
+    look_at(&browser, "reader");
+    let offers_no_change = || {
+        let buttons = browser.text("main button");
+        for label in ["Add field", "Delete", "Edit", "New", "Rename", "Set expiry", "Write"] {
+            assert!(!buttons.contains(label), "{label} in {buttons}");
+        }
+    };
+    offers_no_change();
+    assert_eq!(browser.text("nav a"), "Buckets\nKeys\nTables\nCommands");
+    browser.fill("Prefix or pattern", &format!("none{ENTER}"));
+    browser.sees("main", "No key matches.");
+    browser.fill("Prefix or pattern", &format!("u*{ENTER}"));
+    browser.sees(".keys", "user");
+    browser.fill("Open a key", &format!("absent{ENTER}"));
+    browser.sees(".key", "This key has no value.");
+    offers_no_change();
     browser.click("Commands");
+    browser.fill("Command", "hs");
+    browser.sees("main", "Commands that write are not listed.");
+    browser.sees(".help", "HSCAN");
+    assert!(!browser.text(".help").contains("HSET"));
     browser.fill("Command", &format!("HSET user name Bo{ENTER}"));
     browser.sees(".transcript", "NOPERM");
     assert_eq!(redis.call("HGET user name"), Reply::Bulk("Ana".into()));
     browser.click("Tables");
     browser.click("S order-17");
-    browser.click("Delete");
-    browser.click("Yes, delete");
-    browser.sees(".item .notice", "write:ddb.Orders");
-    browser.click("Users");
+    browser.sees(".item pre", "order-17");
+    browser.sees("main", "write:ddb.Orders");
+    offers_no_change();
+    browser.value("location.hash = '#/users'");
     browser.sees("main", "'admin'");
+}
+
+#[test]
+#[ignore = "needs Chromium: cargo xtask ci console"]
+fn a_writer_is_offered_changes_only_in_its_own_bucket_and_finding_that_out_frees_no_lock() {
+    let cluster = Cluster::secured(&small(1));
+    let browser = Browser::start();
+    let node = &cluster[0];
+    let take_lock = || node.ask("POST", "/v1/locks/strong/console?owner=a&ttl_ms=600000", &[], b"");
+    let token = take_lock().expect(200).json()["token"].take();
+    create_orders(node, "total");
+    let grants = ["write:strong", "write:ddb.Orders", "read:redis", "monitor"];
+    let gateway = Gateway::of_user(&cluster, &cluster.create_user("shop", &grants));
+    browser.open(&gateway.url.0);
+    browser.click("Tables");
+    browser.sees("main button", "New item");
+    browser.click("Backups");
+    browser.sees("h1", "Backups");
+    assert!(!browser.text("button, nav").contains("Back up now"));
+    assert!(!browser.text("nav").contains("Users"));
+    for (bucket, offered) in [("redis", "Read-only"), ("strong", "Write a value")] {
+        browser.value(&format!("location.hash = '#/keys?bucket={bucket}&key=new'"));
+        browser.sees(".key .tools", offered);
+    }
+    let renewal = format!("/v1/locks/strong/console?token={token}&ttl_ms=600000");
+    node.ask("PUT", &renewal, &[], b"").expect(204);
 }
 
 #[test]

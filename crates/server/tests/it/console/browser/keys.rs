@@ -316,11 +316,8 @@ fn a_reader_signs_in_over_tls_and_cannot_write_and_a_gateway_needs_no_sign_in() 
     browser.sees("main", "1 bucket");
     browser.click("Browse");
     browser.click("cart");
-    browser.click("Edit");
-    browser.fill("New value", "jam");
-    browser.click("Save");
-    browser.sees("main", "write:default");
-    assert_eq!(node.get("/v1/kv/default/cart").text(), "tea");
+    browser.sees(".key .tools", "write:default");
+    assert!(!browser.text(".key button").contains("Edit"));
     let kept = browser.value("JSON.stringify([document.cookie, { ...localStorage }, location.href])");
     assert!(!kept.to_string().contains(&reader));
     browser.click("Sign out");
