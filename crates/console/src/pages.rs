@@ -98,9 +98,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn all_files_together_have_at_most_336_kib() {
+    fn all_files_together_have_at_most_332_kib() {
         let bytes: usize = FILES.iter().map(|file| file.1.len()).sum();
-        assert!(bytes <= 336 << 10, "{bytes}");
+        assert!(bytes <= 332 << 10, "{bytes}");
     }
 
     #[test]

@@ -5,6 +5,7 @@ import { COLLECTIONS } from "../data/collections.js";
 import { exportElements, firstIndex, readPage, withExpiries } from "../data/elements.js";
 import { mayWrite } from "../data/grants.js";
 import { bytesIn, change, expiryIn, run, send } from "../data/redis.js";
+import { decoded } from "../decode/reading.js";
 import { focusOn, h } from "../dom.js";
 import { download } from "../parts/download.js";
 import { replicas } from "../parts/replicas.js";
@@ -306,9 +307,9 @@ function position(work) {
 function element(work, type) {
   const { row, draft, key, panel } = work;
   const isField = type === COLLECTIONS.hash;
-  const hasLongName = row !== null && row.name.length > NAME_BYTES_MAX;
-  const title = row ? [type.name || type.value, " ", !hasLongName && oneLine(row.name)] : `New ${type.noun}`;
-  const name = hasLongName && [work.viewer.view(row.name, IF_CUT), draft === null && h("h3", {}, type.value)];
+  const isNameViewed = row !== null && (row.name.length > NAME_BYTES_MAX || decoded(row.name) !== null);
+  const title = row ? [type.name || type.value, " ", !isNameViewed && oneLine(row.name)] : `New ${type.noun}`;
+  const name = isNameViewed && [work.viewer.view(row.name, IF_CUT), draft === null && h("h3", {}, type.value)];
   const close = () => {
     work.open(null);
     panel.creating = "";
@@ -361,7 +362,7 @@ function element(work, type) {
         isWriter && button("Delete", drop, "danger"),
         !row.fields && muted(size(row.value.length)),
       ),
-      work.viewer.switcher(hasLongName ? [row.name, ...values] : values),
+      work.viewer.switcher(isNameViewed ? [row.name, ...values] : values),
     ),
     isField && work.bucket.conflict === "merge" && replicas(work.bucket, panel.key, `%01${percentEncode(row.name)}`),
   );

@@ -91,22 +91,25 @@ class Tree {
     this.search.stop();
     this.details.stop();
     this.removal?.stop();
+    this.removal = null;
   }
 
   restart() {
     this.stop();
     this.search = new Search(FOUND_AT_ONCE, this.fetchPage);
     this.details = new Details(this.bucket.name);
-    this.removal = null;
     this.deleted = 0;
   }
 
   previewRemoval() {
-    this.removal = new Removal(this.bucket.name, this.fetchPage, (deleted) => {
+    const removal = new Removal(this.bucket.name, this.fetchPage, (deleted) => {
+      if (deleted > 0) forget("value ");
+      // Nobody would stop a new search of a tree that the user has left.
+      if (this.removal !== removal) return;
       this.restart();
       this.deleted = deleted;
-      if (deleted > 0) forget("value ");
     });
+    this.removal = removal;
   }
 
   /**
