@@ -3,6 +3,7 @@
 use torc_core::model::outcome::Certainty;
 
 use super::jobs::{answer, client, late, pipeline, sizes};
+use super::pubsub::two_clients;
 
 #[test]
 fn pipelined_transactions_share_a_job_and_keep_the_order_of_their_replies() {
@@ -95,12 +96,13 @@ fn a_message_within_a_batch_is_published_once_the_commands_before_it_are_answere
 
 #[test]
 fn a_lost_connection_publishes_what_lies_between_the_writes_that_it_has_submitted() {
-    let mut client = client();
-    pipeline(&mut client, "HELLO 3; SUBSCRIBE news");
+    let (_channels, [mut client, mut subscriber]) = two_clients(usize::MAX);
+    subscriber.ask("SUBSCRIBE news");
+    client.ask("SELECT 1");
     client.give(&b"INCR n\r\nPUBLISH news x\r\n".repeat(100));
     assert!(client.connection.on_lost());
     client.settle();
-    assert!(!client.connection.on_lost() && client.connection.message_bytes() > 0);
+    assert!(!client.connection.on_lost() && subscriber.connection.message_bytes() > 0);
     assert_eq!(sizes(&client), [65]);
 }
 

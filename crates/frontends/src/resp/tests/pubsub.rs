@@ -10,7 +10,7 @@ use crate::resp::connection::Connection;
 use crate::resp::pubsub::channels::{Channels, SubscriptionKind};
 use crate::resp::pubsub::subscriber::Subscriber;
 
-fn two_clients(in_flight_bytes_max: usize) -> (Arc<Channels>, [Client; 2]) {
+pub(super) fn two_clients(in_flight_bytes_max: usize) -> (Arc<Channels>, [Client; 2]) {
     let channels = Arc::new(Channels::new(in_flight_bytes_max));
     let clients = [1, 2].map(|id| {
         let mut client = Client::new();

@@ -118,8 +118,12 @@ fn a_listener_to_prefixes_drops_what_was_cached_while_changes_went_unnoticed() {
 #[test]
 fn nothing_stays_cached_while_changes_would_go_unnoticed() {
     let mut caching = Caching::new("");
-    caching.0.script("GET k => _\nSET k 1 => +OK");
-    assert_eq!(caching.pushed(), "!*1|$1|k|", "its own write");
+    caching.0.script("GET k => _\nSET k 1 => +OK|>2|$10|invalidate|*1|$1|k");
+    assert_eq!(
+        caching.pushed(),
+        "",
+        "its own write is told once, right after the reply"
+    );
     let failed = Outcome::Failed(Failure::refused(Cause::NoMemory));
     assert!(
         !caching
@@ -128,8 +132,9 @@ fn nothing_stays_cached_while_changes_would_go_unnoticed() {
             .on_outcome(caching.source(), &failed, caching.0.world.catalog())
     );
     assert_eq!(caching.pushed(), "!_|");
-    caching.0.script("GET cut => _\nSELECT 0 => +OK\nGET available => _");
-    assert_eq!(caching.pushed(), "!*1|$3|cut|!*1|$9|available|");
+    caching.0.give(b"GET cut\r\nSELECT 0\r\nGET available\r\n");
+    caching.0.settle();
+    assert_eq!(caching.pushed(), "_|+OK|_|!*1|$3|cut|!*1|$9|available|");
 }
 
 #[test]
