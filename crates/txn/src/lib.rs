@@ -45,7 +45,7 @@ pub use model::head::{Expiry, Head, Kind};
 pub use model::job::{Job, JobWriter, LanguageId, Replies, TableUse};
 pub use model::limits::JobLimits;
 pub use model::names::Name;
-pub use model::page::{Direction, Page, Range};
+pub use model::page::{Direction, Fronts, Page, Range};
 pub use model::size_limit::{Eviction, Size, Stored};
 pub use model::step::{Done, Ending, Given, Step};
 pub use model::sweep::{SweepError, SweepFailure, SweepProgress, SweepResult};

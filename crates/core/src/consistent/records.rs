@@ -13,7 +13,7 @@ use bytes::Bytes;
 use torc_txn::codec::take_change;
 #[doc(hidden)]
 pub use torc_txn::names::is_name;
-use torc_txn::{Database, Name};
+use torc_txn::{Database, Fronts, Name};
 
 use crate::base::cursor::Malformed;
 use crate::base::id::{BucketId, Token};
@@ -120,10 +120,11 @@ fn range_of(bucket: BucketId, (start, end): (Bytes, Bytes)) -> Range {
 /// Asks the store for the page that a job wants.
 pub(crate) fn scan_names(bucket: BucketId, range: &torc_txn::Range, database: &Database, site: &mut Site) -> Token {
     let bounds = [&range.start, &range.end].map(|name| key_of(bucket, name).to_bytes());
-    if database.needs_only_fronts() {
+    if let Some(Fronts { infix }) = database.wanted_fronts() {
         return site.ask_store(StoreOp::ScanFronts(Box::new(ScanFronts {
             range: range_of(bucket, bounds.into()),
             records_max: range.records_max,
+            infix,
         })));
     }
     site.ask_store(StoreOp::Scan {

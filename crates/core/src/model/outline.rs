@@ -5,6 +5,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use memchr::memmem::Finder;
 use torc_txn::limits::FRONT_BYTES;
 
 use crate::base::limits::PULL_BYTES_MAX;
@@ -40,6 +41,8 @@ pub struct Outliner {
 pub struct ScanFronts {
     pub range: Range,
     pub records_max: u32,
+    /// A record whose name lacks these bytes counts towards `records_max`, but is neither read nor answered.
+    pub infix: Bytes,
 }
 
 impl Outliner {
@@ -87,6 +90,12 @@ impl ScanFronts {
     /// A page ends after whole records of this size, since the store reads those that are in its WAL.
     pub const BYTES_MAX: usize = 8 * PULL_BYTES_MAX;
 
+    /// Tells whether the answer leaves out the record with a name.
+    pub fn skips(&self) -> impl Fn(&[u8]) -> bool {
+        let finder = Finder::new(&self.infix);
+        move |name| finder.find(name).is_none()
+    }
+
     /// The scan whose reply [`Self::reduce`] takes.
     #[must_use]
     pub fn scan(&self) -> StoreOp {
@@ -106,6 +115,9 @@ impl ScanFronts {
         let StoreReply::Page(mut page) = reply else {
             return reply;
         };
+        let skips = self.skips();
+        page.damaged.retain(|key| !skips(key.as_bytes()));
+        page.records.retain(|(key, _)| !skips(key.as_bytes()));
         let mut fronts = ScanPage {
             damaged: std::mem::take(&mut page.damaged),
             next: page.next.take(),

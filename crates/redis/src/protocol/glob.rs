@@ -1,6 +1,9 @@
 //! Redis's glob patterns: `*`, `?`, `[a-c]`, `[^x]`, and `\` before a literal. After a mismatch the matcher backtracks
 //! only to the last star, so no pattern takes exponential time.
 
+/// A longer [`infix`] would hardly rule out more texts.
+const INFIX_BYTES_MAX: usize = 256;
+
 /// True if all of `text` matches `pattern`. For a client's pattern, bound [`steps_max`] first.
 pub fn matches(pattern: &[u8], text: &[u8]) -> bool {
     matches_within(pattern, text, &mut { usize::MAX }) == Some(true)
@@ -17,6 +20,15 @@ pub fn steps_max(pattern: &[u8], text_bytes: usize) -> usize {
     let tail = pattern.splitn(2, |&byte| byte == b'*').nth(1).unwrap_or_default();
     let tries = if tail.contains(&b'*') { text_bytes } else { tail.len() };
     pattern.len() + 1 + tries * (tail.len() + 1)
+}
+
+/// Bytes that every matching text contains: the longest run of plain characters before the first class or escape. Only
+/// the pattern's first [`INFIX_BYTES_MAX`] are searched.
+pub(crate) fn infix(pattern: &[u8]) -> &[u8] {
+    let front = &pattern[..pattern.len().min(INFIX_BYTES_MAX)];
+    let plain = front.split(|byte| b"[\\".contains(byte)).next().unwrap_or_default();
+    let runs = plain.split(|byte| b"*?".contains(byte));
+    runs.max_by_key(|run| run.len()).unwrap_or_default()
 }
 
 /// A match in progress. It can be interrupted, because its steps may be as many as the product of both lengths.
@@ -177,6 +189,19 @@ mod tests {
                     "{}",
                     pattern.escape_ascii()
                 );
+            }
+        }
+    }
+
+    #[test]
+    fn every_text_that_matches_has_the_infix_of_the_pattern() {
+        assert_eq!(infix(b"*:user:?*:cart[ab]longer-than-that"), b":user:");
+        for number in 0..7_usize.pow(5) {
+            let pattern = [1, 7, 49, 343, 2_401].map(|unit| br"ab*?[]\"[number / unit % 7]);
+            let infix = infix(&pattern);
+            for text in ["", "a", "ab", "b*a", "aab", "abab", "a]b", "babba"].map(str::as_bytes) {
+                let has_infix = (0..=text.len()).any(|at| text[at..].starts_with(infix));
+                assert!(has_infix || !matches(&pattern, text), "{}", pattern.escape_ascii());
             }
         }
     }

@@ -152,6 +152,18 @@ fn a_scan_names_each_lasting_key_once_while_keys_and_leaders_change() {
 }
 
 #[test]
+fn a_pipeline_of_walks_yields_although_the_store_leaves_out_all_keys() {
+    let mut memory = Memory::new(None);
+    let pairs = Vec::from_iter((0..2_000).map(|number| format!("k{number} 1")));
+    ask(&mut memory, &format!("mset {}", pairs.join(" ")));
+
+    let answered = memory
+        .replies(&crate::lines::pipeline(&["keys none*"; 60].join("; ")))
+        .len();
+    assert!((1..=5).contains(&answered), "{answered} walks ran in one job");
+}
+
+#[test]
 fn a_scan_names_keys_of_one_hash_once() {
     let mut memory = Memory::new(None);
     ask(&mut memory, "mset a 1 b 1");

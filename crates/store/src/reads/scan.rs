@@ -24,7 +24,7 @@ use crate::shared::state::Shared;
 use crate::tables::entries::{Depth, Stored};
 use crate::tables::trees::Entry;
 use crate::wal::memtable::Name;
-use crate::wal::unflushed::WalValue;
+use crate::wal::unflushed::{Placed, WalValue};
 use crate::wal::window::Window;
 
 /// A scan takes at most this many more names from the memtables than it needs records. If they are all removals, the
@@ -61,9 +61,12 @@ impl Scan {
         // One record more than the page holds shows where the next page begins.
         let mut records = 0..records_max;
         let in_log = names.by_ref().take(records_max.saturating_add(REMOVED_MAX));
-        let in_log = in_log.take_while_inclusive(|(_, found)| found.extent.is_removal() || records.next().is_some());
-        let in_log: Arc<[_]> = in_log.map(|(name, found)| (Name::from_slice(name), found)).collect();
-        let rest = names.next().map(|(name, _)| match (direction, in_log.last()) {
+        let in_log = in_log.take_while_inclusive(|(.., extent)| extent.is_removal() || records.next().is_some());
+        // The names' cache misses overlap only in a loop without the atomic counts of references to segments.
+        let in_log = Vec::from_iter(in_log).into_iter();
+        let owned = |(name, segment, extent): Placed| (Name::from_slice(name), WalValue::new(segment, extent));
+        let in_log: Arc<[_]> = in_log.map(owned).collect();
+        let rest = names.next().map(|(name, ..)| match (direction, in_log.last()) {
             (Direction::Backwards, Some((last, _))) => Bytes::copy_from_slice(last),
             _ => Bytes::copy_from_slice(name),
         });
@@ -249,10 +252,16 @@ impl Scan {
     }
 
     /// Reads a page whose values are cut to their fronts.
-    pub(crate) fn fronts(self, passed: &AtomicU64) -> Result<ScanPage, StoreError> {
+    pub(crate) fn fronts(self, ask: &ScanFronts, passed: &AtomicU64) -> Result<ScanPage, StoreError> {
         let mut page = ScanPage::default();
-        let add = |name: &[u8], stored: Stored<'_>| add_front(&mut page, name, stored.form());
-        let next = self.visit_page(ScanFronts::BYTES_MAX, passed, |_name| false, add)?;
+        let skips = ask.skips();
+        let add = |name: &[u8], stored: Stored<'_>| {
+            // A skipped record comes as an empty one, so no other name is searched twice.
+            if stored.bytes() > 0 || !skips(name) {
+                add_front(&mut page, name, stored.form());
+            }
+        };
+        let next = self.visit_page(ScanFronts::BYTES_MAX, passed, &skips, add)?;
         Ok(ScanPage { next, ..page })
     }
 

@@ -147,7 +147,7 @@ impl Store {
             }
             StoreOp::ScanFronts(ask) => {
                 let scan = Scan::of_outlines(&ask.range, ask.records_max, &self.shared);
-                let read = move |shared: &Shared| scan.fronts(&shared.tombstones_passed).map(StoreReply::Page);
+                let read = move |shared: &Shared| scan.fronts(&ask, &shared.tombstones_passed).map(StoreReply::Page);
                 self.shared.reader.push(token, read);
                 None
             }

@@ -34,6 +34,9 @@ pub(crate) struct WalValue {
     pub extent: Extent,
 }
 
+/// A name, with the segment and the extent of its value.
+pub(crate) type Placed<'a> = (&'a Name, &'a Arc<Segment>, Extent);
+
 impl WalValue {
     pub(crate) fn new(segment: &Arc<Segment>, extent: Extent) -> Self {
         let segment = Arc::clone(segment);
@@ -98,29 +101,26 @@ impl Unflushed {
         newest_first.find_map(|indexed| Some(WalValue::new(&indexed.segment, indexed.memtable.get(name)?)))
     }
 
-    /// The names in a range, each once and with its newest value.
+    /// The names in a range, each once and with the place of its newest value.
     pub(crate) fn within<'a>(
         &'a self,
         range: &'a Range,
         direction: Direction,
-    ) -> impl Iterator<Item = (&'a Name, WalValue)> + use<'a> {
+    ) -> impl Iterator<Item = Placed<'a>> + use<'a> {
         let of_segment = |IndexedSegment { segment, memtable }: &'a IndexedSegment| {
             let names = match direction {
                 Direction::Forwards => Either::Left(memtable.from(&range.start)),
                 Direction::Backwards => Either::Right(memtable.below(range.end.as_deref())),
             };
             let names = names.take_while(|(name, _)| is_within(name, range));
-            names.map(|(name, at)| (name, WalValue::new(segment, at)))
+            names.map(move |(name, at)| (name, segment, at))
         };
         let all = self.segments.iter().map(|indexed| of_segment(indexed));
         // Among equal names the newest sorts first, so `dedup_by` keeps it.
-        let merged = all.kmerge_by(move |(a, in_a): &(&Name, WalValue), (b, in_b): &(&Name, WalValue)| {
-            direction
-                .order(a, b)
-                .then_with(|| in_b.extent.at.cmp(&in_a.extent.at))
-                .is_lt()
+        let merged = all.kmerge_by(move |(a, _, in_a): &Placed, (b, _, in_b): &Placed| {
+            direction.order(a, b).then_with(|| in_b.at.cmp(&in_a.at)).is_lt()
         });
-        merged.dedup_by(|(a, _), (b, _)| a == b)
+        merged.dedup_by(|(a, ..), (b, ..)| a == b)
     }
 
     /// Roughly how much memory the memtables take.

@@ -5,8 +5,9 @@ use torc_core::base::time::Wall;
 use torc_core::model::bucket::{Durability, StorageClass};
 use torc_core::model::causality::Record;
 use torc_core::model::hashes::HashRange;
+use torc_core::model::key::RecordKey;
 use torc_core::model::outline::ScanFronts;
-use torc_core::model::storage::{ScanPage, StoreError, StoreOp};
+use torc_core::model::storage::{ScanPage, StoreError, StoreOp, StoreReply};
 use torc_core::model::summary::{Detail, Summarize};
 
 use crate::harness::{BUCKET, Dir, Tested, all_of, commit, key, write};
@@ -44,6 +45,7 @@ fn listings(tested: &mut Tested) -> Vec<ScanPage> {
     let fronts = ScanFronts {
         range: all_of(BUCKET),
         records_max: 30,
+        infix: Default::default(),
     };
     let hashes = HashRange::new(all_of(BUCKET), class, (30, 100_000));
     let others = [
@@ -53,6 +55,27 @@ fn listings(tested: &mut Tested) -> Vec<ScanPage> {
     let details = [Detail::Keys, Detail::FirstFields, Detail::Count(Wall(1))];
     let asked = details.map(summary).into_iter().chain(others);
     asked.map(|op| tested.page(op)).collect()
+}
+
+#[test]
+fn fronts_leave_out_the_names_without_the_infix_and_count_them_towards_the_page() {
+    let mut tested = Dir::in_memory().open();
+    let name = |at: u64| RecordKey::new(BUCKET, at, b"r", ["a:cart:1", "a:user:1"][at as usize % 2].as_bytes());
+    let records = (0..10).map(|at| write(name(at), Some(Record::plain("value".into()).into())));
+    tested.run([commit(records, Durability::Synced)]);
+    let ask = ScanFronts {
+        range: all_of(BUCKET),
+        records_max: 6,
+        infix: ":user:".into(),
+    };
+    let check = |tested: &mut Tested| {
+        let page = tested.page(StoreOp::ScanFronts(Box::new(ask.clone())));
+        assert!(page.records.iter().map(|(key, _)| key).eq(&[1, 3, 5].map(name)));
+        assert_eq!((&page.next, &page.damaged), (&Some(name(6).to_bytes()), &Vec::new()));
+        assert_eq!(ask.reduce(tested.ask(ask.scan())), StoreReply::Page(page));
+    };
+    check(&mut tested);
+    check(&mut flushed(tested));
 }
 
 /// Replicas compare these pages, and each may have its records elsewhere.

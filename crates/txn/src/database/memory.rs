@@ -12,7 +12,7 @@ use crate::model::error::Error;
 use crate::model::job::Job;
 use crate::model::limits::FRONT_BYTES;
 use crate::model::names::Name;
-use crate::model::page::{Page, Range};
+use crate::model::page::{Fronts, Page, Range};
 use crate::model::step::{Done, Ending, Given, Step};
 
 /// A group whose records are a map in memory.
@@ -133,7 +133,9 @@ impl Memory {
                 Step::Get(name) => Given::Record(self.records.get(&name).cloned()),
                 Step::Scan(range) => {
                     let mut page = self.page(&range);
-                    if self.database.needs_only_fronts() {
+                    if let Some(Fronts { infix }) = self.database.wanted_fronts() {
+                        let has_infix = |name: &Name| (0..=name.len()).any(|at| name[at..].starts_with(&infix));
+                        page.records.retain(|(name, _)| has_infix(name));
                         (page.records.iter_mut()).for_each(|(_, record)| record.truncate(FRONT_BYTES));
                     }
                     Given::Page(page)

@@ -24,6 +24,7 @@ use crate::model::feed::records::FEED_SIGNAL;
 use crate::model::job::{FEED_LANGUAGE, GROUP_LANGUAGE, Job, LanguageId, Replies};
 use crate::model::limits::KEY_BYTES_MAX;
 use crate::model::names::{self, Name};
+use crate::model::page::Fronts;
 use crate::model::redirect::{Obstacle, Redirect};
 use crate::model::step::{Done, Ending, Given, Step};
 use crate::mutants::{Mutant, active};
@@ -103,10 +104,9 @@ impl Database {
         self
     }
 
-    /// True if the driver may answer the [`Step::Scan`] that it has just got with records that are cut to
-    /// [`FRONT_BYTES`](crate::limits::FRONT_BYTES).
-    pub fn needs_only_fronts(&self) -> bool {
-        self.tx.needs_only_fronts.get()
+    /// `Some` if the [`Step::Scan`] that the driver has just got needs less than all records whole.
+    pub fn wanted_fronts(&self) -> Option<Fronts> {
+        self.tx.wanted_fronts.borrow().clone()
     }
 
     /// The table that [`Self::with_table`] was given.

@@ -32,7 +32,7 @@ use crate::model::context::JobContext;
 use crate::model::error::{Error, Result};
 use crate::model::limits::{FRONT_BYTES, HELD_BYTES_MAX, ITEM_BYTES};
 use crate::model::names::{Name, mixed};
-use crate::model::page::{Direction, Page, Range};
+use crate::model::page::{Direction, Fronts, Page, Range};
 use crate::model::step::{Given, Step};
 use crate::state::job::last_page::LastPage;
 use crate::state::job::work::cost;
@@ -44,8 +44,8 @@ pub struct Tx {
     /// Why the coroutine has stopped: it needs a step, or asks to be aborted.
     pub(crate) wanted: Cell<Option<Result<Step>>>,
     pub(crate) given: Cell<Given>,
-    /// The last scan that was asked for needs only the fronts of its records.
-    pub(crate) needs_only_fronts: Cell<bool>,
+    /// `Some` if the last scan that was asked for needs only the fronts of its records.
+    pub(crate) wanted_fronts: RefCell<Option<Fronts>>,
     /// The bucket's languages. Any job that makes room may have to delete the elements that they have trimmed.
     pub(crate) trim_sweepers: Vec<Rc<dyn TrimSweeper>>,
     own: Weak<Self>,
@@ -62,7 +62,7 @@ impl Tx {
             state: RefCell::default(),
             wanted: Cell::default(),
             given: Cell::default(),
-            needs_only_fronts: Cell::default(),
+            wanted_fronts: RefCell::default(),
             trim_sweepers,
             own: own.clone(),
         })
@@ -137,8 +137,9 @@ impl Tx {
     }
 
     /// A page as it was before the job.
-    async fn load_page(&self, mut range: Range, needs_only_fronts: bool) -> Page {
-        self.needs_only_fronts.set(needs_only_fronts);
+    async fn load_page(&self, mut range: Range, fronts: Option<Fronts>) -> Page {
+        let needs_only_fronts = fronts.is_some();
+        self.wanted_fronts.replace(fronts);
         let cut_at = self.state().cut_to_reach(&mut range);
         let wanted = if self.state().write_set.access.obstacle.is_some() {
             Err(Error::OutOfReach)
@@ -162,7 +163,7 @@ impl Tx {
     async fn load_page_ahead(&self, range: &Range) -> Page {
         let wanted = self.state().write_set.last_page.to_read(range);
         if let Some(wanted) = wanted {
-            let page = self.load_page(wanted.clone(), false).await;
+            let page = self.load_page(wanted.clone(), None).await;
             self.state().write_set.last_page = LastPage::new(&wanted, page);
         }
         self.state().write_set.last_page.page(range)
@@ -170,26 +171,30 @@ impl Tx {
 
     /// The first records of a range.
     pub async fn scan(&self, range: Range) -> Page {
-        self.scan_to(range, false).await
+        self.scan_to(range, None).await
     }
 
     /// Like [`Self::scan`] of heads, but the store need not read long strings. Only [`Self::meet_front`] can read the
     /// records.
-    pub async fn scan_fronts(&self, range: Range) -> Page {
-        self.scan_to(range, true).await
+    pub async fn scan_fronts(&self, range: Range, fronts: Fronts) -> Page {
+        self.scan_to(range, Some(fronts)).await
     }
 
-    async fn scan_to(&self, range: Range, needs_only_fronts: bool) -> Page {
-        let needs_only_fronts = needs_only_fronts && range.direction == Direction::Forwards && !self.is_coordinated();
+    async fn scan_to(&self, range: Range, fronts: Option<Fronts>) -> Page {
+        let may_be_cut = range.direction == Direction::Forwards && !self.is_coordinated();
+        let fronts = if may_be_cut { fronts } else { None };
         if range.start >= range.end {
             return Page::default();
         }
+        // The store does not say how many records it has left out.
+        let may_leave_out = fronts.as_ref().is_some_and(|fronts| !fronts.infix.is_empty()) && !self.is_nested();
+        let left_out_max = if may_leave_out { range.records_max as usize } else { 0 };
         let page = if range.direction == Direction::Forwards && self.is_nested() {
             self.load_page_ahead(&range).await
         } else {
-            self.load_page(range.clone(), needs_only_fronts).await
+            self.load_page(range.clone(), fronts).await
         };
-        let mut work = 1 + page.records.len();
+        let mut work = 1 + page.records.len().max(left_out_max);
         let page = {
             let writes = &mut self.state().write_set.writes;
             let written = writes.within(&range).inspect(|_| work += 1);

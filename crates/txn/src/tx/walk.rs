@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use crate::model::limits::PAGE_RECORDS_MAX;
 use crate::model::names::{self, Name};
-use crate::model::page::Range;
+use crate::model::page::{Fronts, Range};
 use crate::tx::Tx;
 
 /// Reads a range. Each page is twice as long as the one before. Writes do not change the page that it holds.
@@ -47,7 +47,9 @@ impl Walk {
 
     pub async fn next(&mut self, tx: &Tx) -> Option<(Name, Bytes)> {
         while self.page.len() == 0 && self.rest.start < self.rest.end {
-            let page = tx.scan_to(self.rest.clone(), self.needs_only_fronts).await;
+            let page = tx
+                .scan_to(self.rest.clone(), self.needs_only_fronts.then(Fronts::default))
+                .await;
             self.rest.advance(page.next);
             self.rest.records_max = (self.rest.records_max * 2).min(PAGE_RECORDS_MAX);
             self.page = page.records.into_iter();

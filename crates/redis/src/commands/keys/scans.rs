@@ -6,17 +6,17 @@ use bytes::Bytes;
 use torc_txn::limits::PAGE_RECORDS_MAX;
 use torc_txn::names::{self, Name, PLACES};
 use torc_txn::slots::{SLOTS, SlotRange};
-use torc_txn::{Head, Range};
+use torc_txn::{Fronts, Head, Range};
 
 use crate::execution::flags::READ;
 use crate::execution::spec::{NONE, Spec, spec};
 use crate::execution::tx::Tx;
 use crate::options::{ScanOptions, Scanned, scan_cursor};
 use crate::protocol::error::{Error, Result};
-use crate::protocol::number;
 use crate::protocol::reply::Reply;
 use crate::protocol::type_name::type_name;
 use crate::protocol::word::Word;
+use crate::protocol::{glob, number};
 
 /// In a split bucket (one of several Raft groups) a key's place begins with its hash slot.
 const PLACES_OF_SLOT: u64 = PLACES / SLOTS as u64;
@@ -50,7 +50,7 @@ struct Listing<'a> {
 struct PageEnd {
     /// The cursor at which the next page begins.
     next: u64,
-    /// How many keys this page and the earlier ones have examined.
+    /// How many keys this page and the earlier ones have examined, without those that the store has ruled out.
     seen: u32,
 }
 
@@ -82,8 +82,11 @@ impl Listing<'_> {
     async fn read_page(&mut self, tx: &Tx, cursor: u64, mut seen: u32, count: u32) -> Result<PageEnd> {
         let (mut start, end) = tx.heads_from(cursor);
         let records_max = count - seen + 1;
+        let infix = tx.copy(self.pattern.map(glob::infix).unwrap_or_default());
+        let fronts = Fronts { infix };
         loop {
-            let page = tx.scan_fronts(Range::forwards(start, end.clone(), records_max)).await;
+            let range = Range::forwards(start, end.clone(), records_max);
+            let page = tx.scan_fronts(range, fronts.clone()).await;
             start = page.next.unwrap_or_else(|| end.clone());
             let mut next = if start < end {
                 names::split_head(&start).ok_or(Error::DAMAGED)?.0
