@@ -36,7 +36,7 @@ impl Collection<'_> {
             let is_long = |entry: Entry<&[u8]>| match entry.value {
                 Text::Short(value) => {
                     tx.hold(value.len())?;
-                    take(Bytes::copy_from_slice(value));
+                    take(tx.copy(value));
                     Ok(false)
                 }
                 Text::Long { part, length } => {

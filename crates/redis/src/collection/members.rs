@@ -8,10 +8,9 @@ use siphasher::sip::SipHasher13;
 use torc_txn::Kind;
 use torc_txn::mutants::{Mutant, active};
 
-use crate::collection::{Collection, Entry, Side, Text};
-use crate::limits::{FIELD_BYTES_MAX, ORDERED_MEMBERS_MAX};
+use crate::collection::{Collection, Entry, Side};
+use crate::limits::FIELD_BYTES_MAX;
 use crate::protocol::error::{Error, Result};
-use crate::protocol::number;
 
 /// Where a member is, or where it would be inserted.
 pub(crate) struct Lookup {
@@ -30,8 +29,13 @@ pub(crate) fn hash_of(member: &[u8]) -> u64 {
 }
 
 impl Collection<'_> {
-    pub(crate) async fn find(&mut self, member: &[u8]) -> Result<Lookup> {
-        let mut found = self.locate(member).await?;
+    pub(crate) fn find(&mut self, member: &[u8]) -> impl Future<Output = Result<Lookup>> {
+        self.find_by(hash_of(member), member)
+    }
+
+    /// [`Collection::find`], for a caller that knows the member's hash.
+    pub(crate) async fn find_by(&mut self, hash: u64, member: &[u8]) -> Result<Lookup> {
+        let mut found = self.locate(hash, member).await?;
         if let Some(entry) = &found.entry
             && self.is_trimmed(entry).await?
             && !active(Mutant::TrimmedMemberFound)
@@ -42,10 +46,9 @@ impl Collection<'_> {
         Ok(found)
     }
 
-    /// Like [`Collection::find`], but it finds trimmed members too.
-    pub(super) async fn locate(&mut self, member: &[u8]) -> Result<Lookup> {
+    /// Like [`Collection::find_by`], but it finds trimmed members too.
+    pub(super) async fn locate(&mut self, hash: u64, member: &[u8]) -> Result<Lookup> {
         self.tx.work(member.len() / 1024).await;
-        let hash = hash_of(member);
         // The last entry with this hash lies in the leaf that the search ends in. The first need not.
         let after = self.members.rank(&Side::After.of_order(hash)).await?;
         for rank in (0..after).rev() {
@@ -116,6 +119,23 @@ impl Collection<'_> {
         self.insert(found, member, &Bytes::new()).await.map(|()| true)
     }
 
+    /// Fills an empty set with distinct members, which come in the order of their hashes.
+    pub(crate) async fn fill_set(&mut self, members: impl Iterator<Item = (u64, Bytes)>) -> Result<()> {
+        let mut keys = Vec::new();
+        for (hash, member) in members {
+            self.tx.work(1 + member.len() / 1024).await;
+            keys.push((hash, self.parts.keep("member", &member)?));
+        }
+        self.serial = keys.len() as u128;
+        let entries = keys.into_iter().enumerate().map(|(at, (hash, key))| Entry {
+            order: hash,
+            score: at as u64 + 1,
+            key,
+            ..Entry::default()
+        });
+        self.members.extend(entries).await
+    }
+
     /// Removes a field or member. Returns whether it was there.
     pub(crate) async fn remove(&mut self, member: &Bytes) -> Result<bool> {
         let found = self.find(member).await?;
@@ -129,32 +149,6 @@ impl Collection<'_> {
         self.members.remove(found.rank).await?;
         self.release(&entry);
         Ok(true)
-    }
-
-    /// The ranks of all members, for [`Collection::member_at`]. A small collection has the order that Redis's clients
-    /// are used to: a sorted set by score, a set of integers by value, a hash or another set by insertion.
-    pub(crate) async fn listing(&mut self) -> Result<Box<dyn Iterator<Item = u64>>> {
-        let length = self.len();
-        if length > ORDERED_MEMBERS_MAX {
-            return Ok(Box::new(0..length));
-        }
-        let mut entries = Vec::with_capacity(length as usize);
-        for rank in 0..length {
-            let entry = self.member_at(rank).await?;
-            let key = if self.kind == Kind::Hash {
-                Text::default()
-            } else {
-                entry.key
-            };
-            entries.push((entry.score, key, rank));
-        }
-        let integer = |key: &Text| number::integer(key.inline());
-        if self.kind == Kind::Set && entries.iter().all(|(_, key, _)| integer(key).is_some()) {
-            entries.sort_by_cached_key(|(_, key, _)| integer(key));
-        } else {
-            entries.sort_unstable_by(|a, b| (a.0, a.1.inline(), a.2).cmp(&(b.0, b.1.inline(), b.2)));
-        }
-        Ok(Box::new(entries.into_iter().map(|(_, _, rank)| rank)))
     }
 
     async fn insert(&mut self, found: Lookup, key: &Bytes, value: &Bytes) -> Result<()> {

@@ -10,6 +10,7 @@
 mod entry;
 pub(crate) mod field_expiry;
 pub(crate) mod groups;
+mod listing;
 mod lists;
 mod loaded_nodes;
 mod members;
@@ -32,6 +33,7 @@ use torc_txn::{Head, Kind};
 
 use crate::blocking;
 pub(crate) use crate::collection::entry::{Entry, Text};
+pub(crate) use crate::collection::listing::Listing;
 pub(crate) use crate::collection::lists::Wanted;
 use crate::collection::loaded_nodes::NODE_WORK;
 pub(crate) use crate::collection::members::hash_of;
@@ -268,7 +270,8 @@ impl<'a> Collection<'a> {
     pub(crate) async fn remove_at(&mut self, rank: u64) -> Result<()> {
         let entry = self.sequence.remove(rank).await?;
         if self.kind == Kind::SortedSet {
-            let found = self.locate(&self.parts.read(&entry.key).await?).await?;
+            let member = self.parts.read(&entry.key).await?;
+            let found = self.locate(hash_of(&member), &member).await?;
             found.entry.ok_or(Error::DAMAGED)?;
             self.members.remove(found.rank).await?;
         }

@@ -165,7 +165,14 @@ impl Node {
 
     #[inline]
     pub(super) fn is_overfull(&self, leaf_bytes_max: usize) -> bool {
-        self.len() > NODE_ENTRIES_MAX || (self.height() == 0 && self.len() > 1 && self.bytes().len() > leaf_bytes_max)
+        self.shape.is_overfull(self.bytes().len(), leaf_bytes_max)
+    }
+
+    /// True if the node has entries of a lower and of a higher order.
+    #[inline]
+    pub(super) fn surrounds(&self, order: u64) -> bool {
+        let order_at = |at: usize| Some(take_front(&mut self.cell(at)?)?.1);
+        order_at(0).is_some_and(|first| first < order) && order_at(self.len() - 1).is_some_and(|last| order < last)
     }
 
     /// A binary search among some entries, by their order alone. Returns those that it has not ruled out: either the
@@ -264,6 +271,29 @@ impl Node {
     /// Adds an entry, which stands for `count` elements.
     pub(super) fn insert(&mut self, at: usize, cell: &[u8], count: u64) -> Option<()> {
         self.splice(at..at, Some((cell, count)))
+    }
+
+    /// Appends entries to a leaf, up to the first that makes it overfull. Returns how many it has taken.
+    pub(super) fn append(&mut self, entries: impl Iterator<Item = Entry>, leaf_bytes_max: usize) -> usize {
+        let before = self.len();
+        let (rows, cells) = self.rows_and_cells();
+        let mut rows = rows.to_vec();
+        let mut cells = cells.to_vec();
+        cells.reserve(leaf_bytes_max);
+        for entry in entries {
+            entry.encode(&mut cells);
+            rows.extend_from_slice(&(cells.len() as u16).to_le_bytes());
+            self.shape.length += 1;
+            if self
+                .shape
+                .is_overfull(HEADER_BYTES + rows.len() + cells.len(), leaf_bytes_max)
+            {
+                break;
+            }
+        }
+        self.shape.count = self.shape.length.into();
+        self.record = Record::Changed([&[TAG, self.shape.length], &rows[..], &cells].concat());
+        self.len() - before
     }
 
     /// Gives an entry another cell. Its count stays.
@@ -401,6 +431,11 @@ impl Shape {
         };
         let is_possible = usize::from(length) <= NODE_ENTRIES_MAX && usize::from(cells_bytes) <= CELLS_BYTES_MAX;
         is_possible.then_some((shape, shape.cells_start() + usize::from(cells_bytes)))
+    }
+
+    #[inline]
+    fn is_overfull(self, bytes: usize, leaf_bytes_max: usize) -> bool {
+        usize::from(self.length) > NODE_ENTRIES_MAX || (self.height == 0 && self.length > 1 && bytes > leaf_bytes_max)
     }
 
     fn row_bytes(self) -> usize {

@@ -103,8 +103,9 @@ impl Parts<'_> {
     pub(crate) async fn hold(&self, text: &Text) -> Result<Bytes> {
         self.tx.hold(text.len())?;
         match text {
+            Text::Short(bytes) if bytes.is_empty() => Ok(Bytes::new()),
             // A slice would keep its whole node in memory.
-            Text::Short(bytes) => Ok(Bytes::copy_from_slice(bytes)),
+            Text::Short(bytes) => Ok(self.tx.copy(bytes)),
             Text::Long { .. } => self.read(text).await,
         }
     }

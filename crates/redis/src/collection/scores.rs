@@ -1,12 +1,11 @@
 //! Keeps the two trees of a sorted set in step: `sequence`, sorted by score, and `members`, sorted by the member's
 //! hash, with the score in each entry's `score`. A long member is stored once, in a record that both trees name.
 
-use std::collections::BTreeMap;
-
 use bytes::Bytes;
 
 use crate::collection::members::Lookup;
 use crate::collection::{Collection, Entry, Side, hash_of};
+use crate::execution::sorting::Sorter;
 use crate::protocol::error::{Error, Result};
 
 const SIGN: u64 = 1 << 63;
@@ -55,37 +54,27 @@ impl Collection<'_> {
 
     /// Fills an empty sorted set with members that are in order. Both trees grow only at their ends.
     pub(crate) async fn fill(&mut self, sorted: Vec<(Bytes, f64)>) -> Result<()> {
-        let mut by_hash = BTreeMap::new();
-        for (rank, (member, score)) in (0..).zip(sorted) {
+        let mut by_score = Vec::with_capacity(sorted.len());
+        let mut hashes = Sorter::new(self.tx, |_| 0);
+        for (member, score) in sorted {
             self.tx.work(1 + member.len() / 1024).await;
-            let order = order_of(score);
-            let key = self.parts.keep("member", &member)?;
-            by_hash.insert((hash_of(&member), rank), (order, key.clone()));
-            self.sequence
-                .insert(
-                    rank,
-                    Entry {
-                        order,
-                        key,
-                        ..Entry::default()
-                    },
-                )
-                .await?;
+            hashes.push((hash_of(&member), by_score.len())).await;
+            by_score.push((order_of(score), self.parts.keep("member", &member)?));
         }
-        for (rank, ((order, _), (score, key))) in (0..).zip(by_hash) {
-            self.members
-                .insert(
-                    rank,
-                    Entry {
-                        order,
-                        score,
-                        key,
-                        ..Entry::default()
-                    },
-                )
-                .await?;
-        }
-        Ok(())
+        let hashes = hashes.finish(|hashed| hashed).await;
+        let by_hash = hashes.into_iter().map(|(hash, at)| Entry {
+            order: hash,
+            score: by_score[at].0,
+            key: by_score[at].1.clone(),
+            ..Entry::default()
+        });
+        self.members.extend(by_hash).await?;
+        let by_score = by_score.into_iter().map(|(order, key)| Entry {
+            order,
+            key,
+            ..Entry::default()
+        });
+        self.sequence.extend(by_score).await
     }
 
     /// Adds a member, or changes its score.

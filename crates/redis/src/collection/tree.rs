@@ -1,6 +1,6 @@
 //! A counted B+tree whose nodes are records. Entries are read and changed by *rank*, their position; a search by
-//! *order* (a numeric sort key) and key gives a rank. The tree remembers the path of its last descent, so a rank in the
-//! same leaf needs no other. A *part* is a numbered record that holds a node or a long text.
+//! *order* (a numeric sort key) and key gives a rank. The tree remembers the path of its last descent, so a rank or an
+//! order in the same leaf needs no other. A *part* is a numbered record that holds a node or a long text.
 //!
 //! A node is deleted when it is empty and is never merged: the height stays logarithmic in the number of insertions
 //! (Sen and Tarjan, "Deletion without rebalancing in multiway search trees").
@@ -153,9 +153,10 @@ impl<'a> Tree<'a> {
         if self.must_make_room() {
             self.make_room().await;
         }
-        self.forget_path();
-        let mut index = ROOT;
-        let mut first_rank = 0;
+        let Leaf {
+            mut index,
+            mut first_rank,
+        } = self.start_of_search(gap);
         loop {
             let node = &self.nodes[index];
             let open = gap.narrow(node, 0..node.len())?;
@@ -183,6 +184,19 @@ impl<'a> Tree<'a> {
                 None => self.nodes.load(index, child).await?,
             };
         }
+    }
+
+    /// The leaf of the last descent if the gap lies inside it, and otherwise the root.
+    #[inline]
+    fn start_of_search(&mut self, gap: &Gap) -> Leaf {
+        let has_gap = |leaf: &Leaf| gap.order.is_some_and(|order| self.nodes[leaf.index].surrounds(order));
+        self.leaf.filter(has_gap).unwrap_or_else(|| {
+            self.forget_path();
+            Leaf {
+                index: ROOT,
+                first_rank: 0,
+            }
+        })
     }
 
     /// The entry at a rank, which must be below the length.
@@ -241,6 +255,23 @@ impl<'a> Tree<'a> {
         let leaf = &mut self.nodes[place.index];
         leaf.insert(place.at, &self.cell, 1).ok_or(Error::DAMAGED)?;
         self.mend(place, 1, split).ok_or(Error::DAMAGED)
+    }
+
+    /// Inserts entries at the end, a leaf at a time.
+    pub(crate) async fn extend(&mut self, mut entries: impl ExactSizeIterator<Item = Entry>) -> Result<()> {
+        while entries.len() > 0 {
+            let place = self.seek(self.len()..self.len()).await?;
+            let bytes_max = if place.index == ROOT {
+                LEAF_BYTES
+            } else {
+                self.leaf_bytes_max
+            };
+            let added = self.nodes[place.index].append(&mut entries, bytes_max);
+            self.mend(place, added as i64, Split::BeforeLast)
+                .ok_or(Error::DAMAGED)?;
+            self.parts().tx.work(added).await;
+        }
+        Ok(())
     }
 
     /// Replaces the entry at a rank. The caller deletes the parts of the old one's long texts.

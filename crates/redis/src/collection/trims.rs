@@ -261,7 +261,8 @@ impl Collection<'_> {
     /// Removes a member's entry if it is still trimmed. The member may have been added again since, and even removed
     /// again.
     async fn remove_if_trimmed(&mut self, member: &Text) -> Result<()> {
-        let found = self.locate(&self.parts.read(member).await?).await?;
+        let name = self.parts.read(member).await?;
+        let found = self.locate(hash_of(&name), &name).await?;
         if let Some(entry) = &found.entry
             && (self.is_trimmed(entry).await? || active(Mutant::ReaddedMemberSwept))
         {

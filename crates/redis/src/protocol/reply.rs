@@ -10,6 +10,8 @@ use crate::protocol::error::Error;
 
 /// About how many replies a pipeline has.
 const USUAL_REPLIES: usize = 16;
+/// A decoder reserves room for at most so many items of an array, since a peer's count may be false.
+const RESERVED_ITEMS_MAX: u64 = 1_024;
 
 /// The reply to one command.
 #[derive(Clone, Debug, PartialEq)]
@@ -248,12 +250,20 @@ impl Decoder<'_> {
     }
 
     fn items(&mut self, depth: usize) -> Option<Vec<Reply>> {
-        (0..self.reader.number()?).map(|_| self.reply(depth)).collect()
+        self.several(|decoder| decoder.reply(depth))
     }
 
     fn pairs(&mut self, depth: usize) -> Option<Vec<(Reply, Reply)>> {
-        (0..self.reader.number()?)
-            .map(|_| Some((self.reply(depth)?, self.reply(depth)?)))
-            .collect()
+        self.several(|decoder| Some((decoder.reply(depth)?, decoder.reply(depth)?)))
+    }
+
+    /// Reads a count, and that many elements.
+    fn several<T>(&mut self, mut element: impl FnMut(&mut Self) -> Option<T>) -> Option<Vec<T>> {
+        let count = self.reader.number()?;
+        let mut elements = Vec::with_capacity(count.min(RESERVED_ITEMS_MAX) as usize);
+        for _ in 0..count {
+            elements.push(element(self)?);
+        }
+        Some(elements)
     }
 }

@@ -3,3 +3,4 @@
 mod backups;
 mod collections;
 mod separators;
+mod set_algebra;

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use torc_txn::Kind::{self, Hash, Set, SortedSet};
 use torc_txn::limits::ITEM_BYTES;
 
-use crate::collection::{Collection, Entry, Side, Text, score_of};
+use crate::collection::{Collection, Entry, Listing, Side, Text, score_of};
 use crate::execution::flags::READ;
 use crate::execution::spec::{ONE, Spec, spec};
 use crate::execution::tx::Tx;
@@ -30,24 +30,22 @@ pub(crate) const SPECS: &[Spec] = &[
     spec!("zscan", -3, READ, ONE, "sorted-set", scan, "Lists a page of members with their scores", SortedSet),
 ];
 
-type Ranks<'a> = Box<dyn Iterator<Item = u64> + 'a>;
-
 async fn hgetall(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let mut hash = Collection::open(tx, &words[1], Hash).await?;
-    let ranks = hash.listing().await?;
-    pairs(&mut hash, ranks).await.map(Reply::Map)
+    let listing = Listing::all(&mut hash).await?;
+    pairs(&mut hash, listing).await.map(Reply::Map)
 }
 
 async fn column(tx: &Tx, words: &[Bytes], text: fn(Entry) -> Text) -> Result<Reply> {
     let mut hash = Collection::open(tx, &words[1], Hash).await?;
-    let ranks = hash.listing().await?;
-    texts(&mut hash, ranks, text).await.map(Reply::Array)
+    let listing = Listing::all(&mut hash).await?;
+    texts(&mut hash, listing, text).await.map(Reply::Array)
 }
 
 pub(crate) async fn smembers(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let mut set = Collection::open(tx, &words[1], Set).await?;
-    let ranks = set.listing().await?;
-    texts(&mut set, ranks, |entry| entry.key).await.map(Reply::Set)
+    let listing = Listing::all(&mut set).await?;
+    texts(&mut set, listing, |entry| entry.key).await.map(Reply::Set)
 }
 
 async fn sample(tx: &Tx, words: &[Bytes], kind: Kind) -> Result<Reply> {
@@ -62,17 +60,17 @@ async fn sample(tx: &Tx, words: &[Bytes], kind: Kind) -> Result<Reply> {
     }
     let mut collection = Collection::open(tx, &words[1], kind).await?;
     let length = collection.len();
-    let ranks: Ranks = if length == 0 || count >= length as i64 {
-        collection.listing().await?
+    let listing = if length == 0 || count >= length as i64 {
+        Listing::all(&mut collection).await?
     } else if count < 0 {
-        Box::new((count..0).map(|_| tx.random() % length))
+        Listing::Ranks(Box::new((count..0).map(|_| tx.random() % length)))
     } else {
-        Box::new(shuffled(tx, length).take(count as usize))
+        Listing::Ranks(Box::new(shuffled(tx, length).take(count as usize)))
     };
     if has_values {
-        return pairs(&mut collection, ranks).await.map(Reply::Pairs);
+        return pairs(&mut collection, listing).await.map(Reply::Pairs);
     }
-    let mut members = texts(&mut collection, ranks, |entry| entry.key).await?;
+    let mut members = texts(&mut collection, listing, |entry| entry.key).await?;
     Ok(match options.count {
         Some(_) => Reply::Array(members),
         None => members.pop().unwrap_or(Reply::Nil),
@@ -156,27 +154,30 @@ async fn page(collection: &mut Collection<'_>, cursor: u64, count: u64) -> Resul
     }
     if start == 0 {
         entries.clear();
-        for rank in collection.listing().await? {
-            entries.push(collection.member_at(rank).await?);
+        let mut listing = Listing::all(collection).await?;
+        while let Some(entry) = listing.next(collection).await? {
+            entries.push(entry);
         }
     }
     Ok((entries, 0))
 }
 
-async fn texts(collection: &mut Collection<'_>, ranks: Ranks<'_>, text: fn(Entry) -> Text) -> Result<Vec<Reply>> {
+async fn texts(
+    collection: &mut Collection<'_>,
+    mut listing: Listing<'_>,
+    text: fn(Entry) -> Text,
+) -> Result<Vec<Reply>> {
     let mut texts = Vec::new();
-    for rank in ranks {
-        let entry = collection.member_at(rank).await?;
+    while let Some(entry) = listing.next(collection).await? {
         texts.push(Reply::Bulk(collection.parts.hold(&text(entry)).await?));
     }
     Ok(texts)
 }
 
 /// Fields with their values, or members with their scores.
-async fn pairs(collection: &mut Collection<'_>, ranks: Ranks<'_>) -> Result<Vec<(Reply, Reply)>> {
+async fn pairs(collection: &mut Collection<'_>, mut listing: Listing<'_>) -> Result<Vec<(Reply, Reply)>> {
     let mut pairs = Vec::new();
-    for rank in ranks {
-        let entry = collection.member_at(rank).await?;
+    while let Some(entry) = listing.next(collection).await? {
         let key = Reply::Bulk(collection.parts.hold(&entry.key).await?);
         let value = Reply::Bulk(collection.parts.hold(&entry.value).await?);
         let score = Reply::Double(score_of(entry.score));

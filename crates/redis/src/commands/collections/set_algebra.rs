@@ -3,6 +3,7 @@
 //! An intersection reads only its smallest input whole, and a difference only its first. At most two inputs are open
 //! at a time, however many keys the command names.
 
+use std::collections::btree_map::Entry::{Occupied, Vacant};
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
@@ -13,6 +14,7 @@ use crate::collection::{Collection, Entry, order_of, score_of};
 use crate::commands::arguments::{NO_KEYS, at_least, unless_zero};
 use crate::commands::collections::sorted_ranges::with_scores;
 use crate::execution::flags::{GROWS, READ, WRITE};
+use crate::execution::sorting::Sorter;
 use crate::execution::spec::{ALL, NONE, ONE, Spec, spec};
 use crate::execution::tx::Tx;
 use crate::limits::ORDERED_MEMBERS_MAX;
@@ -62,8 +64,8 @@ enum Outcome {
     Count,
 }
 
-/// Scores by hash and member. A set's B+tree is sorted by hash too, so filling it in this order only appends.
-type Scores = BTreeMap<(u64, Bytes), f64>;
+/// Members with their hashes and scores. If all inputs are sets, they come in the order of their hashes.
+type Scores = Vec<((u64, Bytes), f64)>;
 
 /// One union, intersection or difference of `keys`, with its options.
 struct Combination<'a> {
@@ -86,14 +88,13 @@ struct Combination<'a> {
 async fn plain(tx: &Tx, words: &[Bytes], operation: SetOperation, outcome: Outcome) -> Result<Reply> {
     let keys = &words[if outcome == Store { 2 } else { 1 }..];
     let scores = Combination::new(tx, operation, keys, &[Set]).await?.scores().await?;
+    let hashed = scores.into_iter().map(|(hashed, _)| hashed);
     if outcome == Store {
         let mut target = Collection::replacing(tx, &words[1], Set);
-        for (_, member) in scores.into_keys() {
-            target.add(&member).await?;
-        }
+        target.fill_set(hashed).await?;
         return target.save().await.map(Reply::unsigned);
     }
-    let mut members: Vec<Bytes> = scores.into_keys().map(|(_, member)| member).collect();
+    let mut members: Vec<Bytes> = hashed.map(|(_, member)| member).collect();
     if members.len() as u64 <= ORDERED_MEMBERS_MAX {
         members.sort_by_cached_key(|member| number::integer(member));
     }
@@ -130,15 +131,11 @@ async fn scored(tx: &Tx, words: &[Bytes], operation: SetOperation, outcome: Outc
     if outcome == Count {
         return combination.sift(None).await.map(Reply::unsigned);
     }
-    let mut sorted = BTreeSet::new();
+    let mut sorter = Sorter::new(tx, |(_, member): &(u64, Bytes)| member.len());
     for ((_, member), score) in combination.scores().await? {
-        tx.work(1 + member.len() / 1024).await;
-        sorted.insert((order_of(score), member));
+        sorter.push((order_of(score), member)).await;
     }
-    let sorted = sorted
-        .into_iter()
-        .map(|(order, member)| (member, score_of(order)))
-        .collect();
+    let sorted = sorter.finish(|(order, member)| (member, score_of(order))).await;
     if outcome == List {
         return Ok(with_scores(sorted, combination.has_scores));
     }
@@ -197,20 +194,36 @@ impl<'a> Combination<'a> {
     }
 
     async fn scores(&self) -> Result<Scores> {
-        let mut scores = Scores::new();
-        if self.operation != Union {
-            self.sift(Some(&mut scores)).await?;
-            return Ok(scores);
+        if self.operation == Union {
+            return self.unite().await;
         }
+        let mut scores = Scores::new();
+        self.sift(Some(&mut scores)).await?;
+        Ok(scores)
+    }
+
+    async fn unite(&self) -> Result<Scores> {
+        let mut scores = BTreeMap::new();
         for &(_, index) in &self.inputs {
             let mut input = self.open(index).await?;
             for rank in 0..input.len() {
                 let entry = input.member_at(rank).await?;
                 let score = or_zero(self.weighted(index, &input, &entry));
-                self.add(&mut scores, &input, &entry, score).await?;
+                match scores.entry(self.hashed(&input, &entry).await?) {
+                    Occupied(mut total) => _ = total.insert((self.aggregate)(*total.get(), score)),
+                    Vacant(place) => {
+                        self.tx.hold(ITEM_BYTES + entry.key.len())?;
+                        place.insert(score);
+                    }
+                }
             }
         }
-        Ok(scores)
+        let mut listed = Scores::with_capacity(scores.len());
+        for scored in scores {
+            self.tx.work(1).await;
+            listed.push(scored);
+        }
+        Ok(listed)
     }
 
     /// Counts the members of the first input that belong to the intersection or difference, and adds them to `scores`.
@@ -231,7 +244,8 @@ impl<'a> Combination<'a> {
             count += batch.len() as u64;
             let Some(scores) = &mut scores else { continue };
             for (score, entry) in batch {
-                self.add(scores, &first, &entry, score).await?;
+                self.tx.hold(ITEM_BYTES + entry.key.len())?;
+                scores.push((self.hashed(&first, &entry).await?, score));
             }
         }
         Ok(count.min(self.count_max))
@@ -240,7 +254,8 @@ impl<'a> Combination<'a> {
     async fn sift_through(&self, index: usize, first: &Collection<'_>, batch: &mut Vec<(f64, Entry)>) -> Result<()> {
         let mut input = self.open(index).await?;
         for (score, entry) in std::mem::take(batch) {
-            match input.find(&first.parts.read(&entry.key).await?).await?.entry {
+            let member = first.parts.read(&entry.key).await?;
+            match input.find_by(entry.order, &member).await?.entry {
                 Some(found) if self.operation == Intersection => {
                     batch.push(((self.aggregate)(score, self.weighted(index, &input, &found)), entry));
                 }
@@ -251,18 +266,10 @@ impl<'a> Combination<'a> {
         Ok(())
     }
 
-    async fn add(&self, scores: &mut Scores, input: &Collection<'_>, entry: &Entry, score: f64) -> Result<()> {
+    /// The hash of an entry's member, and a copy of the member, since a slice would keep its node in memory.
+    async fn hashed(&self, input: &Collection<'_>, entry: &Entry) -> Result<(u64, Bytes)> {
         self.tx.work(1).await;
-        let member = (
-            entry.order,
-            Bytes::copy_from_slice(&input.parts.read(&entry.key).await?),
-        );
-        if let Some(total) = scores.get_mut(&member) {
-            *total = (self.aggregate)(*total, score);
-            return Ok(());
-        }
-        scores.insert(member, score);
-        Ok(self.tx.hold(ITEM_BYTES + entry.key.len())?)
+        Ok((entry.order, self.tx.copy(&input.parts.read(&entry.key).await?)))
     }
 
     async fn open(&self, index: usize) -> Result<Collection<'a>> {

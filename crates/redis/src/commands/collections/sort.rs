@@ -1,7 +1,5 @@
 //! SORT: the elements of a list, set or sorted set, in the order of their own values or of other keys.
 
-use std::collections::BTreeSet;
-
 use bytes::Bytes;
 use torc_txn::Kind;
 use torc_txn::limits::ITEM_BYTES;
@@ -9,6 +7,7 @@ use torc_txn::limits::ITEM_BYTES;
 use crate::collection::{Collection, order_of};
 use crate::commands::arguments::{End, lenient_float, unless_negative};
 use crate::execution::flags::{GROWS, READ, WRITE};
+use crate::execution::sorting::Sorter;
 use crate::execution::spec::{ONE, Spec, spec};
 use crate::execution::tx::Tx;
 use crate::protocol::error::{Error, Result};
@@ -107,11 +106,12 @@ impl<'a> Options<'a> {
     }
 }
 
-/// All elements in rising order. They go into a tree one by one, because sorting a vector could not pause to let the
-/// node do other work.
+/// All elements in rising order.
 async fn sorted(source: &mut Collection<'_>, options: &Options<'_>) -> Result<Vec<Bytes>> {
     let tx = source.tx;
-    let mut sorted = BTreeSet::new();
+    let mut sorter = Sorter::new(tx, |(_, weight, element): &(u64, Option<Bytes>, Bytes)| {
+        element.len() + weight.as_ref().map_or(0, Bytes::len)
+    });
     for rank in 0..source.len() {
         let element = element_at(source, rank).await?;
         let weight = match options.by {
@@ -119,16 +119,15 @@ async fn sorted(source: &mut Collection<'_>, options: &Options<'_>) -> Result<Ve
             None => Some(element.clone()),
         };
         tx.hold(ITEM_BYTES)?;
-        tx.work(1 + (element.len() + weight.as_ref().map_or(0, Bytes::len)) / 1024)
-            .await;
         if options.is_alphabetic {
-            sorted.insert((0, weight, element, rank));
+            sorter.push((0, weight, element)).await;
         } else {
+            tx.work(weight.as_ref().map_or(0, Bytes::len) / 1024).await;
             let number = lenient_float(&weight.unwrap_or_default()).ok_or(NOT_A_NUMBER)?;
-            sorted.insert((order_of(number), None, element, rank));
+            sorter.push((order_of(number), None, element)).await;
         }
     }
-    Ok(sorted.into_iter().map(|(_, _, element, _)| element).collect())
+    Ok(sorter.finish(|(_, _, element)| element).await)
 }
 
 async fn element_at(source: &mut Collection<'_>, rank: u64) -> Result<Bytes> {
