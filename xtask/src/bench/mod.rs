@@ -25,7 +25,7 @@ use self::measuring::load::Generator;
 pub use self::options::Options;
 use self::options::Part;
 pub use self::parts::etcd::build as build_etcd;
-use self::parts::{counts, etcd, level, merging, overwrites, security, single, size, upkeep, ycsb};
+use self::parts::{counts, etcd, level, merging, overwrites, security, shapes, single, size, upkeep, ycsb};
 use self::results::Results;
 use crate::server;
 
@@ -120,6 +120,7 @@ fn measure(bench: &Bench, results: &mut Results) -> anyhow::Result<()> {
     for &part in Part::value_variants().iter().filter(|part| options.wants(**part)) {
         match part {
             Part::Single => single::measure(bench, disks, &mut results.single)?,
+            Part::Shapes => shapes::measure(bench, disks, &mut results.shapes)?,
             Part::Ycsb => ycsb::measure(bench, disks, &mut results.ycsb)?,
             Part::Upkeep => upkeep::measure(bench, disks, &mut results.upkeep)?,
             Part::Level => level::measure(bench, disks, &mut results.level)?,

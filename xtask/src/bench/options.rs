@@ -18,11 +18,12 @@ pub struct Options {
     /// Try the harness itself: Redis on both sides, so all ratios should be near 1.
     #[arg(long)]
     pub(super) self_check: bool,
-    /// Runs of each server in each case [default: 3 in single, etcd, watches and ycsb, 7 with only security, else 5].
+    /// Runs of each server in each case [default: 3 in single, shapes, etcd, watches and ycsb, 7 with only security,
+    /// else 5].
     #[arg(long)]
     pairs: Option<usize>,
     /// Measured seconds of each run [default: 1 in single, merging and with only security, 2 in etcd and ycsb, 4 in
-    /// watches, else 3].
+    /// watches, 0.1 in shapes, else 3].
     #[arg(long, value_parser = positive)]
     seconds: Option<f64>,
     /// Where the servers keep their data; must be on a disk [default: target/bench/data].
@@ -89,6 +90,8 @@ pub struct Options {
 pub(super) enum Part {
     /// The common commands on one node, against Valkey, Redis and Kvrocks.
     Single,
+    /// Many command shapes at two sizes in a consistent bucket, against Valkey.
+    Shapes,
     /// YCSB's mixes on ten times more data than memory, against Kvrocks.
     #[value(alias = "memory")]
     Ycsb,
@@ -286,7 +289,7 @@ impl Options {
     /// A part's `usual` pace, unless another is asked for.
     pub(super) fn pace(&self, usual: Pace) -> Pace {
         let (rounds, seconds) = if self.quick {
-            (usual.rounds.min(3), 1.0)
+            (usual.rounds.min(3), usual.seconds.min(1.0))
         } else {
             (usual.rounds, usual.seconds)
         };

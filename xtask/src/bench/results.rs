@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use serde::Serialize;
 
 use super::measuring::load::Disk;
-use super::parts::{counts, etcd, level, merging, overwrites, security, single, size, upkeep, ycsb};
+use super::parts::{counts, etcd, level, merging, overwrites, security, shapes, single, size, upkeep, ycsb};
 
 /// All that was measured, as written to the JSON file.
 #[derive(Debug, Default, Serialize)]
@@ -24,6 +24,8 @@ pub struct Results {
     pub disks: Vec<Disk>,
     /// The common commands on one node.
     pub single: Option<single::Single>,
+    /// Many command shapes against Valkey.
+    pub shapes: Option<shapes::Shapes>,
     /// One node with more data than memory.
     pub ycsb: Option<ycsb::Ycsb>,
     /// Background work against the rate of clients.
@@ -69,6 +71,9 @@ pub fn markdown(results: &Results) -> String {
     }
     if let Some(single) = &results.single {
         single.append(&mut text);
+    }
+    if let Some(shapes) = &results.shapes {
+        shapes.append(&mut text);
     }
     if let Some(ycsb) = &results.ycsb {
         ycsb.append(&mut text);

@@ -42,6 +42,13 @@ impl Connection {
         Ok(failed)
     }
 
+    /// Sends a pipeline of commands, none of which may fail. Returns how many numbers and strings the replies have.
+    pub fn count_items(&mut self, commands: &[Vec<&str>]) -> anyhow::Result<u64> {
+        self.0.send_all(commands)?;
+        let replies = commands.iter().map(|_| self.0.reply().context(NO_ANSWER));
+        replies.map(|reply| items_in(&reply?)).sum()
+    }
+
     /// Reads strings in one pipeline. Each has to exist.
     pub fn get_all(&mut self, keys: &[String]) -> anyhow::Result<Vec<Vec<u8>>> {
         self.0
@@ -61,5 +68,14 @@ impl Connection {
             Reply::Array(items) => items.iter().map(|item| Ok(item.text().parse::<u64>()?)).collect(),
             reply => bail!("{} was answered with `{}`", words[0], reply.text()),
         }
+    }
+}
+
+fn items_in(reply: &Reply) -> anyhow::Result<u64> {
+    match reply {
+        Reply::Error(text) => bail!("a command was answered with `{text}`"),
+        Reply::Array(items) => items.iter().map(items_in).sum(),
+        Reply::Nil => Ok(0),
+        Reply::Simple(_) | Reply::Integer(_) | Reply::Bulk(_) => Ok(1),
     }
 }

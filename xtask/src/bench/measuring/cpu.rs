@@ -37,6 +37,8 @@ pub struct Spent {
     pub main_us: f64,
     /// Torc's WAL writer.
     pub writer_us: f64,
+    /// Torc's flushes and compactions.
+    pub upkeep_us: f64,
 }
 
 impl Reading {
@@ -93,6 +95,8 @@ impl Reading {
                 spent.main_us += us;
             } else if thread.name == "torc-writer" {
                 spent.writer_us += us;
+            } else if ["torc-flusher", "torc-merger", "torc-cleaner"].contains(&thread.name.as_str()) {
+                spent.upkeep_us += us;
             }
         }
         spent.all_us = spent.threads_us.max(self.ticks_us - earlier.ticks_us);

@@ -6,6 +6,7 @@ pub mod level;
 pub mod merging;
 pub mod overwrites;
 pub mod security;
+pub mod shapes;
 pub mod single;
 pub mod size;
 pub mod upkeep;
