@@ -113,8 +113,8 @@ impl From<torc_txn::Error> for Error {
                 "TRYAGAIN the records of {count} earlier flushes are still being deleted; wait a moment"
             )),
             Cause::Stopped { after_ms } => Self::new(format!(
-                "ERR the command was stopped after {after_ms} ms, the longest that one may take; it has written nothing. \
-                 The bucket's script_seconds_max can allow more to a script that stays in one Raft group"
+                "ERR the command was stopped after {after_ms} ms, the longest that one may take; it has written \
+                 nothing. The bucket's script_seconds_max can allow more to a script that stays in one Raft group"
             )),
         }
     }

@@ -230,7 +230,7 @@ fn as_job(
             .then(|| access::caller(name, call.session.selected(), call.host))
             .transpose();
         builder.push_for(caller.map_err(|why| aborted(&why))?.flatten().as_ref(), args.words());
-        extra_ms = extra_ms.max(extra_ms_of(spec, bucket, call.host));
+        extra_ms = extra_ms.max(extra_ms_of(spec, bucket, call.host.catalog()));
         if builder.bytes() > limits.job_bytes {
             break;
         }

@@ -75,7 +75,7 @@ impl Connection {
         }
         let batch = self.batch_for(bucket, bytes, spec.has(SCRIPT), host);
         batch.builder.push_for(caller.as_ref(), args.words());
-        batch.extra_ms = batch.extra_ms.max(extra_ms_of(spec, bucket, host));
+        batch.extra_ms = batch.extra_ms.max(extra_ms_of(spec, bucket, host.catalog()));
     }
 
     /// The batch that takes so many more bytes. What `may_publish` does not join messages that wait, since the leader

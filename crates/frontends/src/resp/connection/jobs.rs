@@ -53,8 +53,8 @@ impl Connection {
         self.has_given_up = true;
     }
 
-    /// Records that the client is gone, so that nothing more is submitted. Returns true while the caller must still pass
-    /// on an outcome: the job in flight has messages between its commands, which go out once it is answered.
+    /// Records that the client is gone, so that nothing more is submitted. Returns true while the caller must still
+    /// pass on an outcome: the job in flight has messages between its commands, which go out once it is answered.
     pub fn on_lost(&mut self) -> bool {
         self.is_lost = true;
         matches!(self.front_job(), Some((PendingState::Running, run)) if run.interleaved.messages > 0)

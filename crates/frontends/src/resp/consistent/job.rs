@@ -6,12 +6,12 @@ use bytes::Bytes;
 use torc_core::base::id::BucketId;
 use torc_core::base::limits::TIMEOUT_MS_REDIS;
 use torc_core::base::time::Wall;
+use torc_core::model::bucket::Catalog;
 use torc_core::model::command::{Call, Options};
 use torc_redis::{Job, JobBuilder};
 
 use crate::resp::consistent::early_replies::EarlyReplies;
 use crate::resp::consistent::interleaved::Interleaved;
-use crate::resp::host::Host;
 use crate::resp::table::{CommandSpec, SCRIPT};
 use crate::resp::wire::args::{Args, OwnedArgs};
 
@@ -67,11 +67,11 @@ pub(crate) enum JobPurpose {
 
 /// The [`JobRun::extra_ms`] that a command needs.
 #[inline]
-pub(crate) fn extra_ms_of(spec: &CommandSpec, bucket: BucketId, host: &dyn Host) -> u32 {
+pub(crate) fn extra_ms_of(spec: &CommandSpec, bucket: BucketId, catalog: &Catalog) -> u32 {
     if !spec.has(SCRIPT) {
         return 0;
     }
-    host.catalog().bucket(bucket).map_or(0, |bucket| bucket.extra_job_ms())
+    catalog.bucket(bucket).map_or(0, |bucket| bucket.extra_job_ms())
 }
 
 impl JobRun {
