@@ -18,6 +18,9 @@ import { formatMessagePack } from "./messagepack.js";
 /** Joiners and tags within an emoji or a word that is not ASCII. They show in its shape. */
 const JOINERS = /(?<=\P{ASCII})(?:\p{Join_Control}|[\u{e0020}-\u{e007f}])/gu;
 
+/** Indents can make JSON forty times as long, and a page may have many short values that unpack to long ones. */
+const FORMATTED_BYTES_MAX = 65_536;
+
 /** @type {WeakMap<Uint8Array, Reading>} Kept because the page is drawn often, like `decodings`. */
 const readings = new WeakMap();
 /** @type {WeakMap<Uint8Array, Decoded | null>} */
@@ -49,7 +52,7 @@ export function decoded(bytes) {
 
 /** @param {Uint8Array} bytes */
 function fromMessagePack(bytes) {
-  const text = reading(bytes).text === null ? formatMessagePack(bytes) : null;
+  const text = utf8(bytes) === null ? formatMessagePack(bytes) : null;
   return text === null ? null : { from: "MessagePack", bytes, text };
 }
 
@@ -65,7 +68,8 @@ async function unpack(packed) {
     decodings.set(packed, { from: `gzip, up to ${size(UNPACKED_BYTES_MAX)}`, bytes, text });
   } else {
     const inner = fromMessagePack(bytes);
-    const { json, text } = reading(bytes);
+    const text = utf8(bytes);
+    const json = text !== null && bytes.length <= FORMATTED_BYTES_MAX && formatJson(text);
     decodings.set(packed, {
       from: inner ? "gzip and MessagePack" : "gzip",
       bytes,

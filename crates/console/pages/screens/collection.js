@@ -61,6 +61,8 @@ class Work {
   /** The index of the first page; empty for one end. */
   from = "";
   isBackwards = false;
+  /** Each jump begins at its first page again. */
+  jumps = 0;
   viewer = new Viewer();
   /** @type {Row | null} The element that is open, as it was read. */
   row = null;
@@ -127,7 +129,7 @@ class Work {
 export function collectionPanel(bucket, panel) {
   const work = whileShown(`collection ${panel.name} ${panel.creating}`, () => new Work(bucket, panel));
   if (panel.creating) return [panel.task.view(), element(work, COLLECTIONS[panel.creating])];
-  const selection = `${work.from} ${work.isBackwards} ${work.pattern}`;
+  const selection = `${work.jumps} ${work.from} ${work.isBackwards} ${work.pattern}`;
   const { start, pager } = cursorPages(`elements ${panel.name} ${selection}`);
   const name = `value ${panel.name} elements`;
   const source = poll(`${name} ${start} ${selection}`, ONCE, () => fetchPage(work, start));
@@ -288,11 +290,13 @@ function expiry(work, { expiry }) {
  * @param {Work} work
  */
 function position(work) {
-  const turn = (/** @type {string} */ direction) => (work.isBackwards = direction === DIRECTIONS[1]);
+  const jump = (/** @type {string} */ from, /** @type {boolean} */ isBackwards) =>
+    Object.assign(work, { from, isBackwards, jumps: work.jumps + 1 });
+  const turn = (/** @type {string} */ direction) => void jump(work.from, direction === DIRECTIONS[1]);
   const attributes = { pattern: "-?[0-9]{1,15}", title: "A whole number", placeholder: "0 is the first, -1 the last" };
   return h(
     "form.row.opener",
-    { onsubmit: () => (work.from = work.typedFrom) },
+    { onsubmit: () => void jump(work.typedFrom, work.isBackwards) },
     field("From index", work.typedFrom, (text) => (work.typedFrom = text), attributes),
     h("button", {}, "Go"),
     switcher(DIRECTIONS[Number(work.isBackwards)], DIRECTIONS, turn),

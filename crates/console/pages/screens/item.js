@@ -15,6 +15,7 @@ import { formatJson } from "../words.js";
 const LINE_CHARACTERS_MAX = 80;
 const TYPED = "DynamoDB’s JSON";
 const PLAIN = "plain JSON";
+const TYPED_VALUE = /\{\s*"(S|N|B|SS|NS|BS|M|L|BOOL|NULL)"\s*:/;
 
 export class ItemPanel {
   task = new Task(".item button, .items button");
@@ -70,7 +71,9 @@ export class ItemPanel {
       this.draft = textOf(this.table, parse(this.draft ?? "", this.form), form);
     } catch (thrown) {
       const error = asApiError(thrown);
-      if (error.code === "lossy") return void (this.task.error = error);
+      // As plain JSON, each typed value would become a map.
+      const hasTypes = form === PLAIN && TYPED_VALUE.test(this.draft ?? "");
+      if (error.code === "lossy" || hasTypes) return void (this.task.error = error);
     }
     this.form = form;
   }
@@ -162,7 +165,7 @@ function parse(text, form) {
     // A bare number would have lost digits here already.
     item = JSON.parse(text, (name, value) => {
       if (form === PLAIN || typeof value !== "number") return value;
-      throw new Error(`write the number at "${name}" in quotes, as in {"N": "1.5"}, or choose plain JSON`);
+      throw new Error(`write the number at "${name}" in quotes, as in {"N": "1.5"}, or choose plain JSON first`);
     });
   } catch (error) {
     throw refuse(error instanceof Error ? error.message : "it is not JSON");

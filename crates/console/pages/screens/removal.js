@@ -22,11 +22,13 @@ export class Removal {
 
   /**
    * @param {string} bucket
+   * @param {string} sought The search, in words.
    * @param {Search<Entry>["fetchPage"]} fetchPage
    * @param {(deleted: number) => void} onClosed
    */
-  constructor(bucket, fetchPage, onClosed) {
+  constructor(bucket, sought, fetchPage, onClosed) {
     this.bucket = bucket;
+    this.sought = sought;
     this.search = new Search(FOUND_AT_ONCE, fetchPage);
     this.onClosed = onClosed;
   }
@@ -61,7 +63,7 @@ export class Removal {
     const keys = [...new Set(whole.map(({ key }) => key))].filter((key) => !deleted.has(key));
     const what = plural(keys.length, "key");
     const rest = search.next === null ? "" : " The search has not ended, so more may match.";
-    const question = `Delete ${what} from the bucket ${this.bucket}? It can't be undone.${rest}`;
+    const question = `Delete ${what} matching ${this.sought} from the bucket ${this.bucket}? It can't be undone.${rest}`;
     const ask = () => task.ask(question, "Yes, delete", () => this.delete(keys), "");
     const isReady = keys.length > 0 && search.run === null && !task.isRunning;
     return h(

@@ -102,7 +102,8 @@ class Tree {
   }
 
   previewRemoval() {
-    const removal = new Removal(this.bucket.name, this.fetchPage, (deleted) => {
+    const sought = `“${this.match}”${this.type && ` and the type ${this.type}`}`;
+    const removal = new Removal(this.bucket.name, sought, this.fetchPage, (deleted) => {
       if (deleted > 0) forget("value ");
       // Nobody would stop a new search of a tree that the user has left.
       if (this.removal !== removal) return;
@@ -203,7 +204,8 @@ export function keyTree(bucket, query, key, sort) {
   const countKeys = async () => ({ json: (await run(bucket.name, [["DBSIZE"]]))[0], bytes: 0 });
   const isCounted = bucket.mode === "consistent" && bucket.api !== "etcd";
   const total = isCounted && search.next ? poll(`size ${bucket.name}`, ONCE, countKeys).data : undefined;
-  const canRemove = tree.hasDetails && match !== "" && entries.length > 0 && mayWrite(bucket.name);
+  const isSearched = match !== "" && tree.typed === match;
+  const canRemove = tree.hasDetails && isSearched && entries.length > 0 && mayWrite(bucket.name);
   const found = () => [
     tree.deleted > 0 && notice("good", `Deleted ${plural(tree.deleted, "key")}.`),
     h("div.stack", {}, search.view("key", entries.length, total)),

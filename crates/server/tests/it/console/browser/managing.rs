@@ -45,9 +45,15 @@ fn keys_are_listed_with_details_filtered_by_type_and_deleted_only_as_previewed()
         browser.sees("main", "3 keys in all");
         browser.fill("Prefix or pattern", &format!("old:*{ENTER}"));
         browser.sees("main", "2 keys in all");
+        browser.fill("Prefix or pattern", "old:h*");
+        browser.until("a pattern that was not searched deletes nothing", || {
+            browser.count("button.danger") == 0
+        });
+        browser.fill("Prefix or pattern", "old:*");
         browser.click("Delete matching keys…");
         browser.sees(".removal table", r"old:\xff");
         browser.click("Delete 2 keys");
+        browser.sees(".removal", "matching “old:*” and the type hash");
         look_at(&browser, "removal");
         redis.call("HSET old:late a 1");
         assert_eq!(redis.call("EXISTS old:hash"), Reply::Integer(1));

@@ -51,6 +51,10 @@ fn lists_and_sorted_sets_open_at_any_index_and_backwards() {
         begins_at(149);
         browser.fill("From index", &format!("-3{ENTER}"));
         begins_at(197);
+        browser.click("Next");
+        begins_at(147);
+        browser.click("Go");
+        begins_at(197);
         browser.fill("From index", &format!("7{ENTER}"));
         browser.until("the page ends at 0", || browser.count(".key tbody tr") == 8);
         browser.click("forwards");

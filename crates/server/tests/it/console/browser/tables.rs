@@ -228,6 +228,9 @@ fn an_item_is_typed_as_plain_json_with_all_its_digits_unless_a_type_would_be_los
     );
 
     browser.click("Edit");
+    browser.fill(EDITOR, r#"{"user":{"S":"cy"},"n":{"N":"7"},"count":5}"#);
+    browser.click("plain JSON");
+    browser.sees("[role=alert]", "in quotes");
     browser.fill(EDITOR, r#"{"user":{"S":"cy"},"n":{"N":"7"},"tags":{"SS":["a"]}}"#);
     browser.click("plain JSON");
     browser.sees("[role=alert]", "has no sets");
