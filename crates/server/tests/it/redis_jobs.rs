@@ -52,12 +52,12 @@ fn the_messages_between_a_clients_writes_go_out_although_it_is_killed() {
     let mut publisher = cluster[follower].database(1);
     let id = publisher.call("CLIENT ID").text();
     // The script keeps the job under way until the client is gone.
-    let mut pipeline = command(&[b"EVAL", b"while os.clock() < 0.05 do end", b"0"]);
-    pipeline.extend(b"PUBLISH news x\r\nINCR n\r\n");
+    let mut pipeline = b"INCR n\r\nPUBLISH news x\r\n".to_vec();
+    pipeline.extend(command(&[b"EVAL", b"while os.clock() < 0.05 do end", b"0"]));
     publisher.send_raw(&pipeline).expect("it is sent");
     let mut operator = cluster[follower].resp();
     eventually("the node has read the pipeline", Duration::from_secs(20), || {
-        operator.call("CLIENT LIST").text().contains("cmd=incr")
+        operator.call("CLIENT LIST").text().contains("cmd=eval")
     });
     operator.call(&format!("CLIENT KILL ID {id}"));
     assert_eq!(subscriber.reply().expect("a message").text(), "message news x");

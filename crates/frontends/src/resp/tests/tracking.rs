@@ -134,7 +134,7 @@ fn nothing_stays_cached_while_changes_would_go_unnoticed() {
     assert_eq!(caching.pushed(), "!_|");
     caching.0.give(b"GET cut\r\nSELECT 0\r\nGET available\r\n");
     caching.0.settle();
-    assert_eq!(caching.pushed(), "_|+OK|_|!*1|$3|cut|!*1|$9|available|");
+    assert_eq!(caching.pushed(), "_|+OK|!*1|$3|cut|_|!*1|$9|available|");
 }
 
 #[test]
