@@ -14,7 +14,7 @@ const SEALED_MAX: usize = 3;
 const STALL_STEP: Duration = Duration::from_millis(1);
 /// With this many unmerged runs the writer goes at [`SLOWED_BYTES_PER_SECOND`], and every two further ones halve that.
 /// Full segments then take two and a half minutes to reach the runs at which it stalls.
-const SLOWING_RUNS_MIN: usize = 14;
+const SLOWING_RUNS_MIN: usize = 20;
 const SLOWED_BYTES_PER_SECOND: f64 = (64 << 20) as f64;
 /// With a debt of one value file the writer goes at this rate, and each further half of one halves that.
 const INDEBTED_BYTES_PER_SECOND: f64 = (512 << 20) as f64;

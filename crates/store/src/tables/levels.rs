@@ -15,7 +15,8 @@ use crate::tables::trees::Tables;
 use crate::tables::writes::merge;
 
 /// The size of the highest intermediate level, in tables. `lsm-tree` also merges level 0 when that has this many.
-const FIRST_TABLES: u8 = 4;
+/// With fewer, merges write more. With more, every scan has further runs to search.
+const FIRST_TABLES: u8 = 8;
 /// A level is at most this many times as large as the one above it.
 const RATIO_MAX: f32 = 10.0;
 /// A ratio so large that no level ever reaches it.

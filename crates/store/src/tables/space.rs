@@ -19,7 +19,7 @@ use crate::tables::trees::Tables;
 use crate::tables::writes::merge_by;
 
 /// A bound on the tables below level 0 that one merge reads: one table, and the ten or so of the next level that
-/// overlap it.
+/// overlap it, or the whole first level.
 const MERGED_TABLES_MAX: u64 = 16;
 /// The most that a record takes in a table beyond its name and value: lengths, filter, index.
 const ENTRY_BYTES: usize = 32;

@@ -8,9 +8,9 @@ pub(super) const FILE_BYTES: u64 = 64 << 20;
 /// Merged tables are at most this many times smaller or larger than usual.
 const TABLE_FACTOR_MAX: u64 = 16;
 /// A table has up to this many flushes.
-const TABLE_FLUSHES: u64 = 4;
+const TABLE_FLUSHES: u64 = 2;
 
-/// How large merged tables are. Every few flushes rewrite the whole first level, which has four tables. So small
+/// How large merged tables are. Every few flushes rewrite the whole first level, which has eight tables. So small
 /// flushes get small tables. `lsm-tree` compares all tables of a level with one another for each merge, and scans wait
 /// meanwhile. So a large tree gets larger tables instead of more.
 pub(super) struct TableSizes {
@@ -76,7 +76,7 @@ mod tests {
             sizes.of(tree_gib << 30, 0) >> 20
         };
         assert_eq!(mebibytes_after(2, 1, 1), 64);
-        assert_eq!(mebibytes_after(20, 4_000, 1), 16);
+        assert_eq!(mebibytes_after(20, 4_000, 1), 8);
         assert_eq!(mebibytes_after(20, 800, 1), 4);
         assert_eq!(mebibytes_after(1, 800, 25), 8);
         assert_eq!(mebibytes_after(1, 50_000, 1), 64);

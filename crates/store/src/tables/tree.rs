@@ -44,9 +44,9 @@ use crate::tables::trash;
 use crate::values::folder::ValueFolder;
 
 /// A flush writes one run: tables whose names do not overlap. With this many unmerged runs, commits stall.
-pub(crate) const RUNS_MAX: usize = 26;
+pub(crate) const RUNS_MAX: usize = 32;
 /// With more unmerged runs, merges no longer rest (pause in favour of clients).
-const RESTING_RUNS_MAX: usize = 6;
+const RESTING_RUNS_MAX: usize = 12;
 /// The size of a block, unless indexes need too much memory.
 pub(super) const BLOCK_BYTES: u32 = 4 << 10;
 
