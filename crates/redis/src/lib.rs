@@ -33,7 +33,7 @@ pub use execution::command_index::CommandIndex;
 pub use execution::flags;
 pub use execution::key_positions::{are_movable, key_positions};
 pub use execution::spec::{Need, Spec};
-pub use jobs::encoding::{JobBuilder, NESTED_EXEC, RedisJob, answered};
+pub use jobs::encoding::{JobBuilder, NESTED_EXEC, RedisJob, answered, commands_from};
 pub use jobs::language::Redis;
 pub use jobs::operations;
 pub use jobs::xread_pinning::{pin_job, pinned};

@@ -66,11 +66,7 @@ impl RedisJob for Job {
     }
 
     fn commands(&self) -> impl Iterator<Item = Vec<Bytes>> {
-        let mut commands = commands_of(self);
-        std::iter::from_fn(move || {
-            let mut words = Vec::new();
-            commands.read(&mut words).then_some(words)
-        })
+        commands_from(self, 0)
     }
 
     fn names(&self) -> impl Iterator<Item = &[u8]> {
@@ -114,6 +110,19 @@ impl RedisJob for Job {
         let mut reader = open(self, |_, _| {});
         std::iter::from_fn(|| skip_operation(reader.as_mut()?)).count()
     }
+}
+
+/// [`RedisJob::commands`] from the index `first` on. The earlier ones are not decoded.
+pub fn commands_from(job: &Job, first: usize) -> impl Iterator<Item = Vec<Bytes>> {
+    let reader = open(job, |_, _| {}).and_then(|mut reader| {
+        (0..first).try_for_each(|_| skip_command(&mut reader).map(drop))?;
+        Some(reader)
+    });
+    let mut commands = reader.map(CommandReader::new);
+    std::iter::from_fn(move || {
+        let mut words = Vec::new();
+        commands.as_mut()?.read(&mut words).then_some(words)
+    })
 }
 
 /// Pairs the replies of a job's commands with their names, and with their indexes in [`RedisJob::commands`]. A nested

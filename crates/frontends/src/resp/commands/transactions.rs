@@ -2,18 +2,18 @@
 //! atomic and isolated. In an available bucket they run as a pipeline does, and other clients may read and write in
 //! between, except that a merging bucket runs those on one key as one update.
 
+pub(crate) mod job;
+
 use std::sync::Arc;
 
-use bytes::Bytes;
 use torc_core::access::{Denied, Need, Permit, allows};
-use torc_core::base::id::BucketId;
 use torc_core::model::bucket::Mode;
-use torc_redis::{Job, JobBuilder, RedisJob};
+use torc_redis::{Job, RedisJob};
 
 use crate::resp::access;
 use crate::resp::commands::all;
 use crate::resp::commands::call::{Call, CommandPlan};
-use crate::resp::consistent::job::{JobPurpose, JobRun, extra_ms_of};
+use crate::resp::consistent::job::{JobPurpose, JobRun};
 use crate::resp::host::Host;
 use crate::resp::session::Session;
 use crate::resp::session::choice::BucketChoice;
@@ -22,12 +22,6 @@ use crate::resp::session::watches::{WATCHED_BYTES_MAX, Watches};
 use crate::resp::table::{CommandSpec, DATA, IN_JOB, NO_MULTI, SCRIPT};
 use crate::resp::wire::args::{Args, OwnedArgs};
 use crate::resp::wire::refused::Refused;
-
-/// The memory that each command of a transaction first reserves for its reply. With too little, the whole transaction
-/// runs again.
-const REPLY_BYTES_EXPECTED: usize = 8;
-/// What a usual command takes in a job beside its words.
-const FRAMING_BYTES_EXPECTED: usize = 8;
 
 /// `MULTI`
 pub(crate) fn multi(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
@@ -166,6 +160,11 @@ pub(crate) fn exec(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
             "EXECABORT Transaction discarded because it watches keys of another bucket.",
         ));
     }
+    if (transaction.job.as_ref()).is_some_and(|job| job.is_outdated(bucket, call.host)) {
+        return Err(Refused::of(
+            "EXECABORT Transaction discarded because its bucket or the user's grants changed during EXEC.",
+        ));
+    }
     // Check the grants again. In an available bucket each command is also checked when it runs, so that is needed here
     // only if the buckets or databases have changed since MULTI.
     if let Some(checked) = &transaction.checked
@@ -173,12 +172,12 @@ pub(crate) fn exec(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     {
         check_again(call, &transaction, bucket.is_some())?;
     }
-    match (watches.into_keys(), bucket) {
+    match (watches.keys(), bucket) {
         (None, _) => {
             call.reply.nil_array();
             Ok(CommandPlan::Replied)
         }
-        (Some(watched), Some(bucket)) => as_job(call, bucket, &watched, transaction),
+        (Some(watched), Some(bucket)) => job::complete(call, bucket, &watched, transaction),
         (Some(_), None) => Ok(CommandPlan::Transaction(transaction)),
     }
 }
@@ -200,59 +199,6 @@ fn check_again(call: &mut Call<'_>, transaction: &Transaction, is_job: bool) -> 
 
 fn aborted(why: &Refused) -> Refused {
     Refused::of(format!("EXECABORT Transaction discarded because of: {}", why.0))
-}
-
-/// Turns a transaction into a job. Commands that the connection runs itself, such as CLIENT, are kept aside, and run
-/// once the job has committed.
-fn as_job(
-    call: &mut Call<'_>,
-    bucket: BucketId,
-    watched: &[(Bytes, u64)],
-    transaction: Transaction,
-) -> Result<CommandPlan, Refused> {
-    let catalog = Arc::clone(call.host.catalog());
-    let limits = call.host.job_limits();
-    let name = call.session.bucket_name(&catalog);
-    let mut builder = JobBuilder::transaction(watched);
-    let count = transaction.commands.len();
-    builder.reserve((transaction.words_bytes + FRAMING_BYTES_EXPECTED * count).min(limits.job_bytes));
-    let mut own = Vec::new();
-    let mut extra_ms = 0;
-    for (at, command) in transaction.commands.into_iter().enumerate() {
-        let args = command.args();
-        let Some(spec) = all::find(args.at(0)).filter(|spec| spec.has(DATA) || spec.has(IN_JOB)) else {
-            own.resize_with(at, || None);
-            own.push(Some(command));
-            continue;
-        };
-        let caller = spec
-            .has(SCRIPT)
-            .then(|| access::caller(name, call.session.selected(), call.host))
-            .transpose();
-        builder.push_for(caller.map_err(|why| aborted(&why))?.flatten().as_ref(), args.words());
-        extra_ms = extra_ms.max(extra_ms_of(spec, bucket, call.host.catalog()));
-        if builder.bytes() > limits.job_bytes {
-            break;
-        }
-        if spec.is_audited {
-            access::audit(spec, args, name, call.host);
-        }
-    }
-    if builder.bytes() > limits.job_bytes {
-        return Err(Refused::job_too_large("transaction", limits));
-    }
-    let reply_bytes_min = (builder.commands() * REPLY_BYTES_EXPECTED).next_power_of_two();
-    let purpose = if own.is_empty() {
-        JobPurpose::Pipeline(1)
-    } else {
-        own.resize_with(count, || None);
-        JobPurpose::Mixed(own)
-    };
-    Ok(CommandPlan::Job(JobRun {
-        reply_bytes_min,
-        extra_ms,
-        ..JobRun::new(bucket, builder.finish(), purpose)
-    }))
 }
 
 /// `DISCARD`

@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use bytes::Bytes;
 use torc_core::base::id::BucketId;
-use torc_redis::{NESTED_EXEC, RedisJob, Reply};
+use torc_redis::{NESTED_EXEC, Reply};
 
 use super::Connection;
 use crate::requests::{Operation, Verdict};
@@ -186,8 +186,11 @@ impl Session {
         } else {
             host.time_us().saturating_sub(run.since_us)
         };
-        let mut commands = run.job.commands();
-        let mut passed = 0;
+        // All commands of a job take the same time, and the slow log would keep only the last ones.
+        let logged_max = self.shared.statistics.slow_log.length_max.load(Relaxed).max(1);
+        let first_logged = replies.len().saturating_sub(logged_max as usize);
+        let mut commands = None;
+        let mut passed = first_logged;
         for (at, name, reply) in torc_redis::answered(&run.job, replies) {
             let is_exec = name == NESTED_EXEC.as_bytes();
             if !(is_exec && matches!(reply, Reply::Array(_))) {
@@ -198,8 +201,14 @@ impl Session {
                 self.count(spec, time_us, ReplyKind::of_reply(spec, reply), host, shown);
             }
             let Some(spec) = all::find(name) else { continue };
-            self.count(spec, time_us, ReplyKind::of_reply(spec, reply), host, || {
+            let kind = ReplyKind::of_reply(spec, reply);
+            if at < first_logged {
+                self.tally.record(&self.shared.statistics, spec, time_us, kind);
+                continue;
+            }
+            self.count(spec, time_us, kind, host, || {
                 let words = commands
+                    .get_or_insert_with(|| torc_redis::commands_from(&run.job, first_logged))
                     .nth(at - std::mem::replace(&mut passed, at + 1))
                     .unwrap_or_default();
                 let first = if name.eq_ignore_ascii_case(&words[0]) {

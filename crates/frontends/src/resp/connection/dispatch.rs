@@ -34,6 +34,8 @@ const TURN_STEPS_MAX: usize = 1 << 20;
 const COMMAND_STEPS: usize = 32;
 /// The steps that each of its arguments counts.
 const WORD_STEPS: usize = 16;
+/// The steps that it takes to add a slice of a long transaction to its job.
+const SLICE_STEPS: usize = TURN_STEPS_MAX / 4;
 
 impl Connection {
     /// True if other clients should have their turn before [`Self::receive`] is called again.
@@ -127,6 +129,13 @@ impl Connection {
         if !self.pending.is_empty() && (spec.has(IN_TURN) || may_change_user() || may_mute()) {
             self.backlog.push_front(Step::Command(args.to_owned()));
             return self.backlog.push_front(Step::Wait);
+        }
+        if self.session.transaction.is_some()
+            && spec.name == "exec"
+            && transactions::job::add_slice(&mut self.session, host)
+        {
+            self.session.steps += SLICE_STEPS;
+            return self.backlog.push_front(Step::Command(args.to_owned()));
         }
         self.show_to_monitors(spec, args, host);
         // CLIENT REPLY does not mute these commands: confirmations of subscriptions are messages, and RESET ends the

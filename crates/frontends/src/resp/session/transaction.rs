@@ -3,7 +3,10 @@
 use std::collections::LinkedList;
 use std::sync::Arc;
 
+use torc_core::access::Rights;
+use torc_core::base::id::BucketId;
 use torc_core::model::bucket::Catalog;
+use torc_redis::JobBuilder;
 
 use crate::resp::session::choice::BucketChoice;
 use crate::resp::wire::args::OwnedArgs;
@@ -30,6 +33,25 @@ pub(crate) struct Transaction {
     pub may_publish: bool,
     /// `None` at an unsecured node.
     pub checked: Option<Box<Checked>>,
+    /// The commands that `EXEC` has taken from `commands`, while it builds the job of a long transaction in slices.
+    pub job: Option<Box<PartialJob>>,
+}
+
+/// The job of a transaction in a consistent bucket, with the first of its commands.
+#[derive(Debug)]
+pub(crate) struct PartialJob {
+    pub bucket: BucketId,
+    /// The rights against which its commands were checked.
+    pub rights: Rights,
+    pub builder: JobBuilder,
+    /// How many commands it has taken, and the bytes of their arguments.
+    pub commands: usize,
+    pub words_bytes: usize,
+    /// The commands that the connection runs itself, each at its position in the transaction.
+    pub own: Vec<Option<OwnedArgs>>,
+    /// The commands for the audit log, which gets them once the job is complete.
+    pub audited: Vec<OwnedArgs>,
+    pub extra_ms: u32,
 }
 
 /// The state against which the grants of a transaction's commands were checked.

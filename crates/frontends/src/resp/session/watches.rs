@@ -59,7 +59,8 @@ impl Watches {
     }
 
     /// The keys for EXEC; `None` if a WATCH has failed.
-    pub(crate) fn into_keys(self) -> Option<Vec<(Bytes, u64)>> {
-        (!self.has_failed).then(|| self.keys.into_iter().collect())
+    pub(crate) fn keys(&self) -> Option<Vec<(Bytes, u64)>> {
+        let keys = self.keys.iter().map(|(key, revision)| (key.clone(), *revision));
+        (!self.has_failed).then(|| keys.collect())
     }
 }

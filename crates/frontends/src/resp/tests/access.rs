@@ -25,7 +25,7 @@ fn keyless(rights: Rights) -> Client {
     Client::of(world)
 }
 
-fn user(key: &str) -> Client {
+pub(super) fn user(key: &str) -> Client {
     let mut client = keyless(Rights::Unauthenticated);
     assert_eq!(client.ask(&format!("AUTH {key}")), "+OK\r\n");
     client

@@ -6,6 +6,7 @@ mod discovery;
 mod docs;
 mod hash_scans;
 mod jobs;
+mod long_transactions;
 mod memcached;
 mod memory_budget;
 mod merging;
