@@ -36,6 +36,12 @@ impl Entry {
     #[must_use]
     pub fn to_bytes(&self) -> Bytes {
         let mut out = BytesMut::new();
+        self.push(&mut out);
+        out.freeze()
+    }
+
+    /// Appends what [`Entry::to_bytes`] gives.
+    pub(crate) fn push(&self, out: &mut BytesMut) {
         out.put_u64_le(self.term);
         match &self.content {
             Content::Data(data) => {
@@ -44,10 +50,9 @@ impl Entry {
             }
             Content::Voters(voters) => {
                 out.put_u8(VOTERS);
-                push_member_ids(voters, &mut out);
+                push_member_ids(voters, out);
             }
         }
-        out.freeze()
     }
 
     /// Copies the output of [`Entry::to_bytes`] without its data.

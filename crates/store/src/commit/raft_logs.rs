@@ -70,6 +70,9 @@ pub(crate) struct RaftLogs {
 fn store(batch: &mut WalBatch, name: Name, parts: &[&[u8]]) -> (Name, Extent) {
     let extent = batch.store(&name, |stored| {
         let begin = stored.len();
+        // Without room for what follows it, a large entry would be copied once more.
+        let bytes: usize = parts.iter().map(|part| part.len()).sum();
+        stored.reserve(bytes + bytes / 8);
         parts.iter().for_each(|part| stored.extend_from_slice(part));
         let sum = crc_fast::crc32_iscsi(&stored[begin..]);
         stored.extend_from_slice(&sum.to_le_bytes());

@@ -1,7 +1,7 @@
 //! Wire format of Raft's [`Rpc`]s. All share one prost message, whose `kind` is one of the constants below. A term or
 //! an index that no real log reaches is refused, so that its successor can't overflow.
 
-use bytes::{Bytes, BytesMut};
+use bytes::{BufMut, Bytes, BytesMut};
 
 use crate::base::cursor::{Cursor, Malformed};
 use crate::base::id::GroupId;
@@ -137,8 +137,15 @@ fn unpack_election(code: u32) -> Result<Election, WireError> {
 
 /// Entries as a list.
 pub(super) fn push_entries(entries: &[Entry]) -> Bytes {
-    let entries: Vec<Bytes> = entries.iter().map(Entry::to_bytes).collect();
-    lists::push_items(entries.iter().map(|entry| &entry[..]))
+    let mut out = BytesMut::new();
+    for entry in entries {
+        out.put_u32_le(0);
+        let start = out.len();
+        entry.push(&mut out);
+        let length = (out.len() - start) as u32;
+        out[start - size_of::<u32>()..start].copy_from_slice(&length.to_le_bytes());
+    }
+    out.freeze()
 }
 
 /// Reads such a list. Data are slices of the frame.

@@ -302,7 +302,11 @@ impl Links {
                 let delay = Duration::from_millis(least + self.random.below(most.saturating_sub(least) + 1));
                 outgoing.push_after(delay, self.scratch.clone(), urgency);
             } else if is_large {
-                outgoing.push_large(&self.scratch, urgency);
+                let frame = match to.len() {
+                    1 => std::mem::take(&mut self.scratch),
+                    _ => self.scratch.clone(),
+                };
+                outgoing.push_large(frame, urgency);
             } else if outgoing.push(&self.scratch, urgency) - outgoing.large_bytes() > self.queue_bytes_max
                 && queued > 0
             {

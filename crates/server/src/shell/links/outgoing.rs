@@ -260,11 +260,11 @@ impl Outgoing {
 
     /// Queues a frame that is longer than a segment, and is counted apart from the others. One such frame waits at a
     /// time.
-    pub fn push_large(&self, frame: &[u8], urgency: Urgency) {
+    pub fn push_large(&self, frame: BytesMut, urgency: Urgency) {
         let lane = &mut self.lanes.borrow_mut()[urgency as usize];
-        lane.segments.push_back(BytesMut::from(frame));
         lane.bytes += frame.len();
         self.large_bytes.set(frame.len());
+        lane.segments.push_back(frame);
     }
 
     /// The length of the queued large frame; 0 if there is none.
@@ -328,7 +328,7 @@ pub mod tests {
     fn nothing_overtakes_a_more_urgent_frame_that_is_too_long_for_the_same_write() {
         let outgoing = Outgoing::default();
         outgoing.push(&[1], Urgency::Control);
-        outgoing.push_large(&vec![2; 3 * SEGMENT_BYTES], Urgency::Control);
+        outgoing.push_large(BytesMut::from(&vec![2; 3 * SEGMENT_BYTES][..]), Urgency::Control);
         outgoing.push(&[3], Urgency::Client);
         assert!(drain(&outgoing).is_sorted());
     }
@@ -339,7 +339,7 @@ pub mod tests {
         outgoing.use_chunks();
         let mut random = torc_core::base::random::Random::new(1);
         let data = Vec::from_iter((0..3 * SEGMENT_BYTES).map(|_| random.next_u64() as u8));
-        outgoing.push_large(&data, Urgency::Client);
+        outgoing.push_large(data[..].into(), Urgency::Client);
         let mut sent = 0;
         let mut take = || {
             sent += now(outgoing.next()).flatten()?.len() as u64;

@@ -5,7 +5,7 @@ use std::convert::Infallible;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-use bytes::BytesMut;
+use bytes::{BufMut, BytesMut};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, ReadHalf, WriteHalf};
 use tokio::net::TcpStream;
 use tokio::task::yield_now;
@@ -23,6 +23,8 @@ use crate::shell::node_api::relay;
 use crate::shell::state::Shell;
 
 const READ_BYTES: usize = 64 << 10;
+/// One read takes at most this much, however much room a long frame has made.
+const READ_BYTES_MAX: usize = 512 << 10;
 /// Bytes of a peer's messages that are handed to the core before other tasks of the node's thread have their turn:
 /// hundreds of short ones, or one that is long.
 const TURN_BYTES: u64 = 32 << 10;
@@ -97,7 +99,11 @@ async fn read(
             }
         }
         buffer.reserve(READ_BYTES);
-        anyhow::ensure!(reader.read_buf(&mut buffer).await? > 0, "the peer hung up");
+        let bytes = reader.read_buf(&mut (&mut buffer).limit(READ_BYTES_MAX)).await?;
+        anyhow::ensure!(bytes > 0, "the peer hung up");
+        if bytes == READ_BYTES_MAX {
+            yield_now().await;
+        }
         heard.set(Instant::now());
     }
 }

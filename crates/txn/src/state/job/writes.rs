@@ -13,6 +13,10 @@ use crate::model::page::{Range, Write};
 
 /// The next job finds room for as many writes as the last one made, up to this many.
 const KEPT_WRITES_MAX: usize = 128;
+/// A job with so many writes gets room for [`LARGE_WRITES`] at once. Its vectors would otherwise be copied as they
+/// grow, and hold up the thread. Room that is never touched takes no memory.
+const MANY_WRITES: usize = 1 << 14;
+const LARGE_WRITES: usize = 1 << 20;
 
 #[derive(Default)]
 pub(crate) struct Writes {
@@ -119,6 +123,10 @@ impl Writes {
                 if position == 0 {
                     // Two more, for the root and the answer.
                     self.records.reserve(self.last_count.clamp(1, KEPT_WRITES_MAX) + 2);
+                } else if position == MANY_WRITES {
+                    self.records.reserve(LARGE_WRITES);
+                    self.written_under.reserve(LARGE_WRITES);
+                    self.replaced.reserve(LARGE_WRITES);
                 }
                 self.bytes += ITEM_BYTES + name.len();
                 self.records.push((name, value));
