@@ -101,8 +101,14 @@ torc_txn::planted_bugs! {
     HeldWriteOvertaken: Scenario("neighbours::a_bucket_writes_long_values"),
     /// Writes that wait for slow replicas keep the later ones from beginning.
     SlowWriteKeepsWindow: Scenario("neighbours::a_bucket_writes_long_values"),
+    /// A bucket keeps its wide window while another is in use.
+    SharedWindowStaysWide: Scenario("neighbours::another_bucket_narrows_the_window"),
+    /// The empty entries of an idle group narrow the windows of other buckets.
+    IdleGroupNarrowsWindow: Scenario("neighbours::an_idle_bucket_leaves_the_window_wide"),
     /// An entry is proposed while it has only some writes of a large job.
     EntryHasPartOfJob: Scenario("neighbours::a_large_transaction_is_one_entry"),
+    /// The next job runs before the store has applied a large entry.
+    LargeEntryNotAwaited: Scenario("neighbours::a_large_transaction_is_one_entry"),
     /// Each node allows a whole quota of requests.
     QuotaForEachNode: Scenario("neighbours::all_nodes_meet_a_quota_of_requests"),
     /// A node judges a bucket's size by its own replicas alone.

@@ -9,7 +9,7 @@ use crate::model::outcome::{Cause, Failure, Outcome};
 use crate::model::storage::CachedRecords;
 use crate::site::admission::AdmissionLimits;
 use crate::site::local::Origin;
-use crate::site::write_windows::{Entered, Entry, LONG_WRITE_BYTES, UNCOUNTED_MAX};
+use crate::site::write_windows::{Entered, Entry, LONG_WRITE_BYTES};
 
 /// A request that waits to begin.
 #[derive(Debug)]
@@ -19,11 +19,10 @@ pub(super) struct WaitingRequest {
     deadline: Time,
 }
 
-impl WaitingRequest {
-    fn bucket(&self) -> BucketId {
-        let first = self.command.items().first();
-        first.and_then(Command::bucket).unwrap_or(BucketId(0))
-    }
+#[inline]
+fn bucket_of(command: &Command) -> BucketId {
+    let first = command.items().first();
+    first.and_then(Command::bucket).unwrap_or(BucketId(0))
 }
 
 impl Node {
@@ -66,12 +65,17 @@ impl Node {
             self.queue_bulk(request);
             return None;
         }
+        let now = self.site.now.time;
         // Calls to consistent buckets bypass admission control: they have bounds of their own.
-        if matches!(request.command, Command::Call(_)) {
+        if let Command::Call(call) = &request.command {
+            if call.job.requests() > 0 {
+                self.write_windows.on_use(call.bucket, now);
+            }
             return Some(request);
         }
+        self.write_windows.on_use(bucket_of(&request.command), now);
         let mut bytes: usize = request.command.items().iter().map(Command::payload_bytes).sum();
-        if self.admission.running() > UNCOUNTED_MAX && request.command.may_write() {
+        if self.write_windows.counts_short_writes(self.admission.running(), now) && request.command.may_write() {
             bytes = bytes.max(LONG_WRITE_BYTES);
         }
         if bytes < LONG_WRITE_BYTES && self.write_windows.is_idle() && self.admission.enter() {
@@ -83,7 +87,7 @@ impl Node {
     fn admit_or_hold(&mut self, Request { id, command }: Request, bytes: usize) -> Option<Request> {
         let deadline = self.deadline_of(&command);
         let request = WaitingRequest { id, command, deadline };
-        let bucket = request.bucket();
+        let bucket = bucket_of(&request.command);
         let entry = Entry {
             id,
             bytes,
@@ -105,7 +109,7 @@ impl Node {
 
     /// Hands a request back if it has got a slot; queues it otherwise.
     fn take_slot(&mut self, request: WaitingRequest) -> Option<WaitingRequest> {
-        let bucket = request.bucket();
+        let bucket = bucket_of(&request.command);
         if self.admission.enter() || self.admission.enter_beside(bucket) {
             return Some(request);
         }

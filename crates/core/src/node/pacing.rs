@@ -2,8 +2,14 @@
 //! that work down when clients wait. *Transfers* are the copying and cleanup of moves and rebuilds.
 
 use super::Node;
+use crate::base::id::BucketId;
+use crate::base::mutants::{Mutant, active};
+use crate::model::key::RecordKey;
+use crate::model::read::ReadWant;
+use crate::protocol::consistent::{ConsistentMessage, GroupMessage};
 use crate::protocol::message::{Message, WriteRecords};
 use crate::protocol::work::Work;
+use crate::raft::{Content, Entry, Rpc};
 
 /// The time estimate of a rebalancing plan assumes that moves go at most this fast, in bytes a second. An idle node's
 /// budget grows far beyond what a move would reach.
@@ -34,6 +40,9 @@ impl Node {
             Message::ReadBatch(batch) => batch.reads.len() as u64,
             _ => 0,
         };
+        if let Some(bucket) = used_bucket(message) {
+            self.write_windows.on_use(bucket, self.site.now.time);
+        }
     }
 
     pub(super) fn advance_pacing(&mut self) {
@@ -58,5 +67,35 @@ impl Node {
 
     fn requests_so_far(&self) -> u64 {
         self.site.stats.requests + self.site.stats.peer_requests
+    }
+}
+
+/// The bucket in which a message shows a client at work; of a message for several, the first.
+#[inline]
+fn used_bucket(message: &Message) -> Option<BucketId> {
+    let of_want = |want: &ReadWant| match want {
+        ReadWant::Records { keys, .. } => keys.first().map(RecordKey::bucket),
+        ReadWant::Range { range, .. } => Some(range.bucket),
+    };
+    match message {
+        Message::Read(read) => of_want(&read.want),
+        Message::Compare(compare) => of_want(&compare.reads.first()?.1),
+        Message::Write(write @ WriteRecords { attempt: 1.., .. })
+        | Message::RelayWrite(write)
+        | Message::RelayedWrite(_, write) => Some(write.records.first()?.0.bucket()),
+        Message::Forward(forward) => forward.command.bucket(),
+        Message::Consistent(ConsistentMessage::Group(group, message)) => group.bucket().filter(|_id| has_work(message)),
+        _ => None,
+    }
+}
+
+/// An idle group has entries too, but without data.
+fn has_work(message: &GroupMessage) -> bool {
+    let has_data = |entry: &Entry| {
+        matches!(&entry.content, Content::Data(data) if !data.is_empty()) || active(Mutant::IdleGroupNarrowsWindow)
+    };
+    match message {
+        GroupMessage::Raft(_, message) => matches!(&message.rpc, Rpc::Append(it) if it.entries.iter().any(has_data)),
+        other => matches!(other, GroupMessage::Calls(_)),
     }
 }

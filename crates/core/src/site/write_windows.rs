@@ -2,8 +2,8 @@
 //! all buckets in order, so whatever one bucket puts into them delays the others. A bucket whose *window* is full holds
 //! its further requests here, in their order.
 //!
-//! A write leaves the window when it is answered, or after [`COUNTS_MS`]: by then it waits for a far or a slow replica,
-//! which must not stop the bucket.
+//! A write leaves the window when it is answered, or after a while: by then it waits for a far or a slow replica, which
+//! must not stop the bucket. Windows are narrower while the node serves several buckets.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -12,14 +12,33 @@ use crate::base::limits::WAITING_MAX;
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
 
-/// A window that is not yet full takes one more write of any size.
-const WINDOW_BYTES: usize = 2 << 20;
-/// A shorter write counts as this long, but only while more than [`UNCOUNTED_MAX`] requests run. Counting takes time.
+/// A shorter write counts as this long. To save the time of counting, it does so only while so many requests run that
+/// they would fill half a window.
 pub(crate) const LONG_WRITE_BYTES: usize = 1 << 10;
-pub(crate) const UNCOUNTED_MAX: usize = 1_024;
-const COUNTS_MS: u64 = 50;
-/// How often old writes and late requests are looked for.
+/// Windows are narrow for so long after the last request for another bucket, in milliseconds.
+const SHARED_MS: u64 = 5_000;
+/// How often late requests are looked for.
 const CHECK_MS: u64 = 10;
+
+/// The size of windows.
+#[derive(Clone, Copy, Debug)]
+struct Width {
+    /// A window that is not yet full takes one more write of any size.
+    bytes: usize,
+    /// A write counts for at most so long.
+    counts_ms: u64,
+}
+
+/// Both widths let the same rate through to replicas that don't answer in time.
+const WIDE: Width = Width {
+    bytes: 2 << 20,
+    counts_ms: 50,
+};
+/// A request of another bucket finds about two milliseconds of work in each queue.
+const NARROW: Width = Width {
+    bytes: 256 << 10,
+    counts_ms: 6,
+};
 
 /// A request that asks for room in its bucket's window.
 #[derive(Debug)]
@@ -49,33 +68,63 @@ struct Window<R> {
 #[derive(Debug)]
 pub(crate) struct WriteWindows<R> {
     windows: BTreeMap<BucketId, Window<R>>,
+    /// When the next write stops counting, or earlier.
+    expire_at: Time,
     check_at: Time,
+    /// The bucket of the last request, and when that came.
+    last_used: Option<(BucketId, Time)>,
+    shared_until: Time,
 }
 
 impl<R> Default for WriteWindows<R> {
     fn default() -> Self {
         Self {
             windows: BTreeMap::new(),
+            expire_at: Time::NEVER,
             check_at: Time(0),
+            last_used: None,
+            shared_until: Time(0),
         }
     }
 }
 
 impl<R> Window<R> {
-    fn has_room_for(&self, entry: &Entry<R>) -> bool {
-        entry.bytes < LONG_WRITE_BYTES || self.bytes < WINDOW_BYTES || active(Mutant::WriteWindowUnbounded)
+    fn has_room_for(&self, entry: &Entry<R>, width: Width) -> bool {
+        entry.bytes < LONG_WRITE_BYTES || self.bytes < width.bytes || active(Mutant::WriteWindowUnbounded)
     }
 
-    fn begin(&mut self, entry: Entry<R>, now: Time) -> R {
+    fn begin(&mut self, entry: Entry<R>, until: Time) -> R {
         if entry.bytes >= LONG_WRITE_BYTES {
             self.bytes += entry.bytes;
-            self.running.insert(entry.id, (entry.bytes, now.plus_ms(COUNTS_MS)));
+            self.running.insert(entry.id, (entry.bytes, until));
         }
         entry.request
     }
 }
 
 impl<R> WriteWindows<R> {
+    /// Notes a request of a client, of this node or of another.
+    #[inline]
+    pub(crate) fn on_use(&mut self, bucket: BucketId, now: Time) {
+        if let Some((last, at)) = self.last_used.replace((bucket, now))
+            && last != bucket
+            && !active(Mutant::SharedWindowStaysWide)
+        {
+            self.shared_until = at.plus_ms(SHARED_MS);
+        }
+    }
+
+    #[inline]
+    fn width(&self, now: Time) -> Width {
+        if now < self.shared_until { NARROW } else { WIDE }
+    }
+
+    /// True if short writes count while so many requests run.
+    #[inline]
+    pub(crate) fn counts_short_writes(&self, running: usize, now: Time) -> bool {
+        running > self.width(now).bytes / LONG_WRITE_BYTES / 2
+    }
+
     /// True if no bucket has a window. Only a long write then needs to [enter](Self::enter).
     #[inline]
     pub(crate) fn is_idle(&self) -> bool {
@@ -86,14 +135,17 @@ impl<R> WriteWindows<R> {
         if entry.bytes < LONG_WRITE_BYTES && !self.windows.contains_key(&bucket) {
             return Entered::Begins(entry.request);
         }
+        let width = self.width(now);
         let window = self.windows.entry(bucket).or_insert_with(|| Window {
             running: BTreeMap::new(),
             bytes: 0,
             held: VecDeque::new(),
         });
         let is_first = window.held.is_empty() || active(Mutant::HeldWriteOvertaken);
-        if is_first && window.has_room_for(&entry) {
-            Entered::Begins(window.begin(entry, now))
+        if is_first && window.has_room_for(&entry, width) {
+            let until = now.plus_ms(width.counts_ms);
+            self.expire_at = self.expire_at.min(until);
+            Entered::Begins(window.begin(entry, until))
         } else if window.held.len() < WAITING_MAX {
             window.held.push_back(entry);
             Entered::Held
@@ -111,22 +163,29 @@ impl<R> WriteWindows<R> {
 
     /// The next held request for which there is room.
     pub(crate) fn next(&mut self, now: Time) -> Option<R> {
-        let is_ready = |window: &&mut Window<R>| window.held.front().is_some_and(|first| window.has_room_for(first));
+        let width = self.width(now);
+        let is_ready = |window: &&mut Window<R>| {
+            let first = window.held.front();
+            first.is_some_and(|first| window.has_room_for(first, width))
+        };
         let window = self.windows.values_mut().find(is_ready)?;
         let entry = window.held.pop_front()?;
-        Some(window.begin(entry, now))
+        let until = now.plus_ms(width.counts_ms);
+        self.expire_at = self.expire_at.min(until);
+        Some(window.begin(entry, until))
     }
 
     /// Stops counting old writes. Returns the held requests whose clients wait no longer.
     pub(crate) fn advance(&mut self, now: Time) -> Vec<R> {
+        if now >= self.expire_at {
+            self.expire(now);
+        }
         let mut late = Vec::new();
         if self.is_idle() || now < self.check_at {
             return late;
         }
         self.check_at = now.plus_ms(CHECK_MS);
         for window in self.windows.values_mut() {
-            (window.running).retain(|_, (_, until)| now < *until || active(Mutant::SlowWriteKeepsWindow));
-            window.bytes = window.running.values().map(|(bytes, _)| bytes).sum();
             for entry in std::mem::take(&mut window.held) {
                 match entry.deadline <= now {
                     true => late.push(entry.request),
@@ -138,14 +197,33 @@ impl<R> WriteWindows<R> {
         late
     }
 
+    /// Runs at most once a millisecond, since it looks at every running write.
+    fn expire(&mut self, now: Time) {
+        self.expire_at = Time::NEVER;
+        if active(Mutant::SlowWriteKeepsWindow) {
+            return;
+        }
+        for window in self.windows.values_mut() {
+            window.running.retain(|_, (_, until)| now < *until);
+            window.bytes = window.running.values().map(|(bytes, _)| bytes).sum();
+            let untils = window.running.values().map(|(_, until)| *until);
+            self.expire_at = untils.fold(self.expire_at, Time::min);
+        }
+        self.expire_at = self.expire_at.max(now.plus_ms(1));
+    }
+
     #[inline]
     pub(crate) fn due(&self) -> Time {
-        if self.is_idle() { Time::NEVER } else { self.check_at }
+        if self.is_idle() {
+            Time::NEVER
+        } else {
+            self.check_at.min(self.expire_at)
+        }
     }
 
     /// True if so many requests are held that work which nobody waits for should yield.
     pub(crate) fn is_pressed(&self) -> bool {
-        self.held() > WINDOW_BYTES / LONG_WRITE_BYTES
+        self.held() > WIDE.bytes / LONG_WRITE_BYTES
     }
 
     pub(crate) fn held(&self) -> usize {

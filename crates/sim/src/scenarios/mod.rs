@@ -220,6 +220,8 @@ const SCENARIOS: &[(&str, Scenario)] = named![
     etcd::a_follower_is_cut_off,
     neighbours::a_bucket_floods_a_node,
     neighbours::a_bucket_writes_long_values,
+    neighbours::another_bucket_narrows_the_window,
+    neighbours::an_idle_bucket_leaves_the_window_wide,
     neighbours::a_table_has_costly_jobs,
     neighbours::a_large_transaction_is_one_entry,
     neighbours::all_nodes_meet_a_quota_of_requests,

@@ -65,8 +65,12 @@ fn put(key: usize, ttl: Ttl) -> Command {
 }
 
 fn put_of(bytes: usize, key: usize, ttl: Ttl) -> Command {
+    put_in(HEAVY, bytes, key, ttl)
+}
+
+fn put_in(bucket: BucketId, bytes: usize, key: usize, ttl: Ttl) -> Command {
     Command::Put(Put {
-        target: target(HEAVY, key),
+        target: target(bucket, key),
         action: PutAction::Value(Value::plain(vec![b'x'; bytes].into()), ttl),
         context: PutContext::Blind,
         request: None,
@@ -134,6 +138,43 @@ pub(crate) fn a_bucket_writes_long_values(seed: u64) {
     assert!(writes.iter().all(|id| refusal(&fixture.outcomes[id]).is_none()));
 }
 
+/// A bucket has few writes under way while another has a client, at this node or at a peer, and many once it is alone.
+pub(crate) fn another_bucket_narrows_the_window(seed: u64) {
+    for light_host in [0, 1] {
+        let mut fixture = cluster_with(seed, heavy_bucket(), 4);
+        for key in 0..20 {
+            let light = put_in(LIGHT, 1, key, Ttl::Never);
+            assert_eq!(refusal(&fixture.outcome_of(light_host, light)), None);
+        }
+        let mut begun_at_once = || {
+            let writes = Vec::from_iter((0..3_000).map(|key| begin(&mut fixture, 0, put_of(1, key, Ttl::Never))));
+            let running = fixture.node(0).admission().running;
+            fixture.pass_ms(10_000);
+            assert!(writes.iter().all(|id| refusal(&fixture.outcomes[id]).is_none()));
+            running
+        };
+        let shared = begun_at_once();
+        let alone = begun_at_once();
+        assert!(shared < 500 && alone > 2_000, "{shared} and {alone} writes ran");
+    }
+}
+
+/// The entries that an idle consistent bucket logs now and then leave the window of another bucket wide.
+pub(crate) fn an_idle_bucket_leaves_the_window_wide(seed: u64) {
+    const WRITES: usize = 500;
+    let (mut fixture, leader) = with_leader(seed);
+    let is_follower = |host: &usize| *host != leader && !fixture.node(*host).groups().is_empty();
+    let follower = (0..NODES).find(is_follower).expect("the group has followers");
+    fixture.pass_ms(6_000);
+    for round in 0..16 {
+        for key in 0..WRITES {
+            begin(&mut fixture, follower, put_in(LIGHT, 1, key, Ttl::Never));
+        }
+        assert_eq!(fixture.node(follower).admission().running, WRITES, "round {round}");
+        fixture.pass_ms(4_000);
+    }
+}
+
 /// One table sends costly jobs, and another many cheap ones, which must not wait for a costly one each.
 pub(crate) fn a_table_has_costly_jobs(seed: u64) {
     let (mut fixture, leader) = with_leader(seed);
@@ -178,21 +219,30 @@ pub(crate) fn a_table_has_costly_jobs(seed: u64) {
 }
 
 /// Its writes enter the log's next entry over several turns. A leader that died in between must leave none of them.
+/// The next job waits until that entry is applied.
 pub(crate) fn a_large_transaction_is_one_entry(seed: u64) {
     const KEYS: usize = 10_000;
     let (mut fixture, leader) = with_leader(seed);
     let proposals = |fixture: &Fixture| fixture.node(leader).groups()[0].proposals;
     let before = proposals(&fixture);
-    let mut job = JobBuilder::transaction(&[]);
-    (0..KEYS).for_each(|key| job.push(["SET", &key.to_string(), "v"]));
-    let call = Call {
-        bucket: HEAVY,
-        job: job.finish(),
-        wait_ms: 0,
-        options: Options::default(),
-    };
-    assert_eq!(refusal(&fixture.outcome_of(leader, Command::Call(call))), None);
-    assert_eq!(proposals(&fixture) - before, 1);
+    let [large, next] = [KEYS, 1].map(|keys| {
+        let mut job = JobBuilder::transaction(&[]);
+        (0..keys).for_each(|key| job.push(["SET", &key.to_string(), "v"]));
+        let call = Call {
+            bucket: HEAVY,
+            job: job.finish(),
+            wait_ms: 0,
+            options: Options::default(),
+        };
+        begin(&mut fixture, leader, Command::Call(call))
+    });
+    while !fixture.outcomes.contains_key(&large) {
+        assert!(proposals(&fixture) - before <= 1);
+        fixture.pass_ms(1);
+    }
+    fixture.pass_ms(2_000);
+    assert_eq!([large, next].map(|id| refusal(&fixture.outcomes[&id])), [None, None]);
+    assert_eq!(proposals(&fixture) - before, 2);
     let keys = fixture.call(leader, HEAVY, &[b"DBSIZE"], Options::default());
     assert_eq!(keys, Some(Reply::Integer(KEYS as i64 + 1)));
 }

@@ -67,6 +67,8 @@ pub(crate) struct Round {
     heartbeat: u64,
     /// See [`Running::may_end_wide_lock`].
     may_end_wide_lock: bool,
+    /// One of the jobs has more than [`SLICE_WRITES`] writes.
+    is_large: bool,
 }
 
 impl Round {
@@ -119,9 +121,10 @@ pub(crate) struct Service {
     /// keys). A member that has the log up to there knows that the group owns them.
     pub filled_at: Option<u64>,
     bucket: BucketId,
-    /// The log's last entry when this service began. No job runs before the store has applied it, since earlier terms
-    /// may have committed all entries up to it.
-    first: u64,
+    /// No job runs before the store has applied this entry. At first it is the log's last, since earlier terms may
+    /// have committed all entries up to it. Later it is the last large one: a scan would otherwise sort all its names
+    /// in one turn.
+    awaited: u64,
     pub database: Database,
     running: Option<Running>,
     /// How many more steps of the state machine this turn allows.
@@ -157,7 +160,7 @@ impl Service {
             disk_shortage: DiskShortage::default(),
             filled_at: None,
             bucket: raft_log.bucket(),
-            first: raft_log.raft.last().index,
+            awaited: raft_log.raft.last().index,
             database,
             running: None,
             steps_left: TURN_STEPS,
@@ -255,8 +258,8 @@ impl Service {
         mut storage: Option<&mut (dyn CachedRecords + '_)>,
         site: &mut Site,
     ) {
-        // Jobs wait for the earlier terms' entries, or for the memory that applying frees.
-        if raft_log.applied() < self.first || !self.may_write(raft_log) {
+        // Jobs wait for an entry, or for the memory that applying frees.
+        if raft_log.applied() < self.awaited || !self.may_write(raft_log) {
             raft_log.apply_now(site);
         }
         while self.steps_left > 0 {
@@ -335,7 +338,8 @@ impl Service {
 
     fn may_begin(&self, raft_log: &RaftLog) -> bool {
         let gathered = (self.open_bytes() + self.gathering.bytes + self.provisional.bytes) as u64;
-        (raft_log.stored() >= self.first || active(Mutant::ServesEarly)) && gathered < RAFT_APPEND_BYTES_MAX
+        let has_room = gathered < RAFT_APPEND_BYTES_MAX && !self.gathering.is_large;
+        has_room && (raft_log.stored() >= self.awaited || active(Mutant::ServesEarly))
     }
 
     fn begin(&mut self, raft_log: &RaftLog, site: &mut Site) -> Option<Running> {
@@ -492,6 +496,9 @@ impl Service {
         // The expiry sweep goes before clients again once some of them have had their turn.
         self.has_swept &= round.answers.is_empty();
         round.index = raft_log.raft.last().index;
+        if round.is_large {
+            self.awaited = round.index;
+        }
         self.filled_at = self
             .filled_at
             .or_else(|| self.database.group_slots().map(|_| round.index));

@@ -29,6 +29,7 @@ impl Service {
             .table()
             .write(writes.by_ref().take(SLICE_WRITES).collect());
         self.steps_left = 0;
+        self.gathering.is_large = !active(Mutant::LargeEntryNotAwaited);
         match writes.len() {
             0 => self.finish(*done, share, site),
             _ => running.state = State::Writing(done, writes),
