@@ -17,6 +17,9 @@ use crate::tables::writes::merge;
 /// The size of the highest intermediate level, in tables. `lsm-tree` also merges level 0 when that has this many.
 /// With fewer, merges write more. With more, every scan has further runs to search.
 const FIRST_TABLES: u8 = 8;
+/// Takes the place of [`FIRST_TABLES`] in a tree of fewer tables than this. Such a tree is cheap to rewrite, and its
+/// unmerged flushes may hold many times its size in overwritten and removed records.
+const FIRST_TABLES_OF_TINY: u8 = 4;
 /// A level is at most this many times as large as the one above it.
 const RATIO_MAX: f32 = 10.0;
 /// A ratio so large that no level ever reaches it.
@@ -70,10 +73,12 @@ impl Tree {
         let version = self.read().tree.current_version();
         let sizes = Vec::from_iter(version.iter_levels().skip(1).map(|level| level.size()));
         let table_bytes = self.table_bytes();
+        let is_tiny = sizes.iter().sum::<u64>() < u64::from(FIRST_TABLES_OF_TINY) * table_bytes;
+        let first_tables = if is_tiny { FIRST_TABLES_OF_TINY } else { FIRST_TABLES };
         Leveled::default()
             .with_table_target_size(table_bytes)
-            .with_l0_threshold(FIRST_TABLES)
-            .with_level_ratio_policy(ratios(&sizes, u64::from(FIRST_TABLES) * table_bytes))
+            .with_l0_threshold(first_tables)
+            .with_level_ratio_policy(ratios(&sizes, u64::from(first_tables) * table_bytes))
     }
 }
 

@@ -146,7 +146,7 @@ fn under_overwrites_a_thousand_value_files_stay_within_half_more_than_their_live
 #[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
 fn small_flushes_get_a_small_first_level() {
     let rewrites = Scaled::new().rewrites(3, 4 << 10);
-    assert!(rewrites < 14.0, "{rewrites}");
+    assert!(rewrites < 10.5, "{rewrites}");
 }
 
 fn megabytes() -> u64 {
