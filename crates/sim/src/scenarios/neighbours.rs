@@ -163,7 +163,7 @@ pub(crate) fn another_bucket_narrows_the_window(seed: u64) {
 pub(crate) fn an_idle_bucket_leaves_the_window_wide(seed: u64) {
     const WRITES: usize = 500;
     let (mut fixture, leader) = with_leader(seed);
-    let is_follower = |host: &usize| *host != leader && !fixture.node(*host).groups().is_empty();
+    let is_follower = |host: &usize| *host != leader && fixture.node(*host).groups()[0].copy.is_some();
     let follower = (0..NODES).find(is_follower).expect("the group has followers");
     fixture.pass_ms(6_000);
     for round in 0..16 {
