@@ -146,7 +146,9 @@ impl TestNode {
 
     fn store(&mut self, op: StoreOp) -> StoreReply {
         match op {
-            StoreOp::Get { key, .. } => StoreReply::Record(self.records.0.get(&key).cloned()),
+            StoreOp::Get { key, .. } | StoreOp::GetOutline(key) => {
+                StoreReply::Record(self.records.0.get(&key).cloned())
+            }
             StoreOp::Summarize(ask) => ask.reduce(self.store(ask.scan())),
             StoreOp::ScanFronts(ask) => ask.reduce(self.store(ask.scan())),
             StoreOp::HashRange(ask) => ask.reduce(self.store(ask.scan())),

@@ -27,7 +27,7 @@ mod tests;
 
 pub use backup::piece::Piece;
 pub use commands::scripts::eval::{script_name, script_source};
-pub use commands::table::{commands, find, wait_of};
+pub use commands::table::{commands, find, reads_no_value, wait_of};
 pub use deprecated::*;
 pub use execution::command_index::CommandIndex;
 pub use execution::flags;

@@ -227,7 +227,7 @@ impl FaultFreeCluster {
     fn store(&mut self, index: usize, op: StoreOp) -> StoreReply {
         let disk = &mut self.disks[index];
         match op {
-            StoreOp::Get { key, .. } => StoreReply::Record(disk.get(&key).cloned()),
+            StoreOp::Get { key, .. } | StoreOp::GetOutline(key) => StoreReply::Record(disk.get(&key).cloned()),
             StoreOp::Apply(apply) => self.store(index, records::commit_of(&apply)),
             StoreOp::Commit { writes, .. } => {
                 for write in writes {

@@ -51,6 +51,12 @@ pub trait Language: 'static {
         Vec::new()
     }
 
+    /// True if the job reads keys only by [`Tx::head_front`], so that no long value is prefetched for it. Only speed
+    /// depends on it.
+    fn reads_only_fronts(&self, _job: &Job) -> bool {
+        false
+    }
+
     /// For a split bucket: calls `visit` with the keys that each operation names, until that returns false. Returns the
     /// job up to there, if that is shorter. A transaction is one operation, and must name the keys that it
     /// [watches](Tx::is_unchanged). Only speed depends on the other keys.

@@ -30,6 +30,8 @@ planted_bugs! {
     BackupEndsAtFirstMark: Run("consistent"),
     /// A restore's batch is written again after later ones.
     LateLoadApplies: Run("consistent"),
+    /// The front of a long string enters the leader's record table as the whole record.
+    FrontTakenForRecord: Scenario("outlines::a_new_leader_tells_the_ttl_and_then_the_value"),
 
     [OF_TRIMS]
     /// A sorted set finds a member that was trimmed, until that is swept.

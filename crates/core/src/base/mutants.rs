@@ -19,6 +19,10 @@ torc_txn::planted_bugs! {
     SummaryOfNamesAlone: Scenario("listings::the_lister_has_missed_a_delete"),
     /// A listing reads no further than a hash's first field, although a `DEL` has hidden that one.
     SummaryEndsAtHiddenField: Scenario("listings::a_hash_is_deleted_and_written_again"),
+    /// `EXISTS` takes the summary of a hash's first fields for that of the whole hash.
+    OutlinesTakenForWholeKey: Scenario("outlines::the_first_fields_of_a_hash_are_deleted"),
+    /// A strict `EXISTS` answers from summaries, and so writes nothing back.
+    StrictReadByOutlines: Scenario("outlines::a_strict_read_writes_back"),
     /// A summary of a range shows writes that are not durable.
     SummaryUndurable: Scenario("listings::a_put_waits_for_the_disk_of_one_replica"),
     /// A listing waits for the replicas that it has asked first, although others could answer.

@@ -21,7 +21,7 @@ use crate::base::limits::PULL_BYTES_MAX;
 use crate::model::bucket::{Durability, StorageClass};
 use crate::model::causality::{Payload, Record};
 use crate::model::key::RecordKey;
-use crate::model::outline::ScanFronts;
+use crate::model::outline::{Depth, ScanFronts};
 use crate::model::storage::{Apply, Direction, Range, ScanPage, StoreError, StoreOp, StoreReply, Write};
 use crate::site::Site;
 
@@ -59,11 +59,6 @@ pub(crate) fn is_root(key: &RecordKey) -> bool {
     *key == root_of(key.bucket())
 }
 
-/// The range that has only this key.
-pub(crate) fn bounds_of(key: &RecordKey) -> (Bytes, Bytes) {
-    (key.to_bytes(), [key.as_bytes(), &[0]].concat().into())
-}
-
 /// The range of a bucket's keys in the store. Its end is excluded.
 pub fn bounds(bucket: BucketId) -> (Bytes, Bytes) {
     let next = BucketId(bucket.0 + 1);
@@ -97,6 +92,22 @@ pub fn named(page: &ScanPage, direction: Direction) -> torc_txn::Page {
 /// Asks the store for a record.
 pub fn get(key: RecordKey, site: &mut Site) -> Token {
     site.ask_store(StoreOp::Get { key, class: CLASS })
+}
+
+/// Asks the store for a record, or for one whose value may be cut to its front.
+pub(crate) fn get_to(depth: Depth, key: RecordKey, site: &mut Site) -> Token {
+    match depth {
+        Depth::Whole => get(key, site),
+        Depth::Outline => site.ask_store(StoreOp::GetOutline(key)),
+    }
+}
+
+/// How much the running job needs of the record that it has just asked for.
+pub(crate) fn wanted_depth(database: &Database) -> Depth {
+    match database.wanted_fronts() {
+        Some(_) => Depth::Outline,
+        None => Depth::Whole,
+    }
 }
 
 /// Asks the store for a page between two of its keys. This is background work, so the scans of jobs don't wait behind

@@ -53,7 +53,9 @@ pub struct Options {
     /// The request is a later part of a client's command, which no quota of requests may stop halfway. Only the
     /// client's own node knows this.
     pub is_continued: bool,
-    /// Only the client's own node knows this too.
+    /// A get, or a view of a key's head, may answer with empty values, so that no long one is read from the disk.
+    pub needs_no_value: bool,
+    /// Only the client's own node knows this.
     pub leader_wait: LeaderWait,
     /// The timeout in milliseconds; the default if `None`.
     pub timeout_ms: Option<u32>,

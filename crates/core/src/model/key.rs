@@ -122,6 +122,12 @@ impl RecordKey {
         Bytes::copy_from_slice(self.as_bytes())
     }
 
+    /// The start and the end of the range that has only this record.
+    #[must_use]
+    pub(crate) fn bounds(&self) -> (Bytes, Bytes) {
+        (self.to_bytes(), [self.as_bytes(), &[0]].concat().into())
+    }
+
     #[must_use]
     #[inline]
     pub fn bucket(&self) -> BucketId {

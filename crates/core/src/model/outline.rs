@@ -1,6 +1,6 @@
-//! Outlines: what the store keeps beside its pointer to a long record, so that listings and Merkle trees need not read
-//! the record. An outline is the record without its values, and its Merkle hash. A consistent bucket's record keeps the
-//! *front* of its value, where a key's type and expiry lie.
+//! Outlines: what the store keeps beside its pointer to a long record, so that listings, `TTL` and Merkle trees need
+//! not read the record. An outline is the record without its values, and its Merkle hash. A consistent bucket's record
+//! keeps the *front* of its value, where a key's type and expiry lie.
 
 use std::sync::Arc;
 
@@ -27,6 +27,13 @@ pub struct Outline<'a> {
     pub hash: u128,
     /// The stored form of the record without its values.
     pub form: &'a [u8],
+}
+
+/// How much of a long record a read needs.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Depth {
+    Whole,
+    Outline,
 }
 
 /// Makes outlines, in buffers that it keeps.
@@ -73,6 +80,13 @@ impl Outliner {
 fn front_of(stored: &[u8]) -> Option<&[u8]> {
     let (record, value) = codec::lend_kept(stored)?;
     (Record::Lww(record) == Record::plain(Bytes::new())).then(|| &value[..value.len().min(FRONT_BYTES)])
+}
+
+/// False if a record that was read to [`Depth::Outline`] is certainly whole.
+#[must_use]
+pub fn may_be_outline(record: &Record) -> bool {
+    let value_bytes = record.as_lww().map_or(0, |record| record.payload.bytes());
+    value_bytes == 0 || value_bytes == FRONT_BYTES
 }
 
 /// Adds a record, or its outline's form, to the answer to [`ScanFronts`].

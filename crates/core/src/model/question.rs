@@ -11,6 +11,8 @@ pub struct Question {
     pub want: ReadWant,
     /// `want` is the key's head, and its first fields are wanted too unless it holds a string.
     pub is_of_existence: bool,
+    /// See [`Options::needs_no_value`](crate::model::command::Options::needs_no_value).
+    pub(crate) needs_no_value: bool,
 }
 
 impl Question {
@@ -20,6 +22,7 @@ impl Question {
             want: ReadWant::records(vec![key.clone()]),
             key,
             is_of_existence: false,
+            needs_no_value: false,
         }
     }
 
@@ -35,6 +38,7 @@ impl Question {
             want: records_wanted(&head, want),
             key: head,
             is_of_existence: false,
+            needs_no_value: false,
         }
     }
 

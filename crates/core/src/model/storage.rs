@@ -42,6 +42,17 @@ pub struct Range {
 }
 
 impl Range {
+    /// The range that has only this record.
+    #[must_use]
+    pub(crate) fn of_record(key: &RecordKey) -> Self {
+        let (start, end) = key.bounds();
+        Self {
+            bucket: key.bucket(),
+            start,
+            end: Some(end),
+        }
+    }
+
     /// The name at which the range begins, if it ends within the same partition key.
     #[must_use]
     pub(crate) fn first_name_if_within_key(&self) -> Option<RecordKey> {
@@ -59,6 +70,8 @@ pub enum StoreOp {
         /// Where its bucket lives.
         class: StorageClass,
     },
+    /// Read one record of a consistent bucket. A long one may come as that of its [outline](crate::model::outline).
+    GetOutline(RecordKey),
     /// Read records in order from a snapshot.
     Scan {
         /// The range to read.
@@ -341,7 +354,7 @@ pub struct PeerMemory {
 /// A store effect's answer.
 #[derive(Clone, PartialEq, Debug)]
 pub enum StoreReply {
-    /// The reply to `Get`.
+    /// The reply to `Get` and `GetOutline`.
     Record(Option<Arc<Record>>),
     /// The reply to `Scan`, `Summarize` and `HashRange`.
     Page(ScanPage),
@@ -447,6 +460,18 @@ pub enum Kept<'a> {
     Encoded(&'a [u8]),
 }
 
+impl Kept<'_> {
+    /// About the length of the stored form.
+    #[inline]
+    #[must_use]
+    pub fn bytes(self) -> usize {
+        match self {
+            Self::Encoded(stored) => stored.len(),
+            Self::Decoded(record) => record.weight(),
+        }
+    }
+}
+
 /// Where a page of a scan ends.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct PageSize {
@@ -460,6 +485,11 @@ pub trait CachedRecords {
     /// `Some` with the record, or with its absence; `None` if finding out may take long, or if the store can't say.
     fn at_hand(&mut self, key: &RecordKey, class: StorageClass) -> Option<Option<&Arc<Record>>>;
 
+    /// Like [`Self::at_hand`], but a long record may come as that of its [outline](crate::model::outline).
+    fn outline_at_hand(&mut self, key: &RecordKey, class: StorageClass) -> Option<Option<Arc<Record>>> {
+        self.at_hand(key, class).map(Option::<&Arc<Record>>::cloned)
+    }
+
     /// Like [`Self::at_hand`], but it neither copies nor loads a record.
     fn kept(&mut self, key: &RecordKey, class: StorageClass) -> Option<Option<Kept<'_>>> {
         Some(self.at_hand(key, class)?.map(|record| Kept::Decoded(record)))
@@ -468,6 +498,11 @@ pub trait CachedRecords {
     /// The reply to a forward [`StoreOp::Scan`] of an available bucket; `None` if finding out may take long, as it does
     /// for a range of several keys. It shows each commit that is not answered whole or not at all.
     fn page_at_hand(&mut self, _range: &Range, _class: StorageClass, _size: PageSize) -> Option<ScanPage> {
+        None
+    }
+
+    /// Like [`Self::page_at_hand`], for the reply to [`StoreOp::Summarize`].
+    fn summary_at_hand(&mut self, _ask: &Summarize) -> Option<ScanPage> {
         None
     }
 
@@ -485,6 +520,9 @@ pub trait CachedRecords {
 
     /// These records will be asked for next. Only speed may depend on it.
     fn look_ahead(&self, _keys: &[RecordKey]) {}
+
+    /// As [`Self::look_ahead`], for records of which the outlines will do.
+    fn look_ahead_to_outlines(&self, _keys: &[RecordKey]) {}
 
     /// As [`Self::look_ahead`], for the first pages of the keys with these heads.
     fn look_ahead_to_pages(&self, _heads: &[RecordKey]) {}

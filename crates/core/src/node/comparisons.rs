@@ -76,12 +76,13 @@ impl Node {
             _ => return None,
         };
         let (bucket, key, r) = self.checked_read(target.bucket, &target.key, &target.sort, options)?;
-        let question = match want {
+        let mut question = match want {
             None => Question::of_record(key),
             Some(Want::AllFields(Position { counts: Some(_), .. })) => return None,
             Some(want) if bucket.conflict.is_lww() && validate::one_step(want).is_ok() => Question::of_view(key, want),
             Some(_) => return None,
         };
+        question.needs_no_value = options.needs_no_value;
         Some((question, r))
     }
 
@@ -147,9 +148,16 @@ impl Node {
         (mut question, r): (Question, QuorumSize),
         cache: &mut dyn CachedRecords,
     ) {
-        let Some(route) = self.route(&question.key, r) else {
+        let Some(mut route) = self.route(&question.key, r) else {
             return self.begin_waiting(waiting);
         };
+        if route.is_wide && question.needs_no_value {
+            // In a wide read every replica sends its value, so that must be known to be short.
+            route.is_wide = route.is_replica && self.is_known_short(&question.key, cache);
+            if route.is_wide {
+                return self.begin_waiting(waiting.with_values());
+            }
+        }
         let local = if route.is_replica {
             self.read_locally(&mut question, route, cache)
         } else {
@@ -162,6 +170,11 @@ impl Node {
             }
             None => self.begin_waiting(waiting),
         }
+    }
+
+    fn is_known_short(&self, key: &RecordKey, cache: &mut dyn CachedRecords) -> bool {
+        let kept = cache.kept(key, self.site.class_of(key.bucket()));
+        kept.is_some_and(|kept| kept.is_none_or(|kept| kept.bytes() <= WIDE_BYTES_MAX))
     }
 
     /// Compares a read for an operation, which gets `Event::Compared`.
@@ -192,6 +205,7 @@ impl Node {
         let short_bytes = site.memory_budget.short_bytes_max;
         let mut reading = Reading::of_records(route.needs_peers);
         reading.may_load = !route.needs_peers && !route.is_wide;
+        reading.needs_no_value = question.needs_no_value;
         question.allow_bytes(short_bytes);
         let mut answer = (self.local_replica).cached_answer(&question.want, &mut reading, site, cache)?;
         if question.is_of_existence && !holds_string(&answer) {

@@ -91,7 +91,7 @@ impl Node {
         let may_change = self.consistent.can_copy(&name, &name) || self.site.damage.is_loss_accepted(&key);
         if !may_change || !self.site.damage.take_fetch(&key, now) {
             // A get would cache the record, perhaps while an entry that changes it is being applied.
-            let token = records::scan(key.bucket(), records::bounds_of(&key), 1, &mut self.site);
+            let token = records::scan(key.bucket(), key.bounds(), 1, &mut self.site);
             self.unrepairable.checks.insert(token, key);
         } else if self.consistent.fetch(&key, &mut self.site) {
             self.site.damage.on_repaired(&key, Repaired::ReplicaMissing, now);

@@ -2,6 +2,7 @@
 //! faster than one by one, in memory and on the disk.
 
 use crate::model::key::RecordKey;
+use crate::model::question::Question;
 use crate::model::read::ReadWant;
 use crate::model::storage::CachedRecords;
 use crate::node::Node;
@@ -14,6 +15,8 @@ const RECORDS_EACH_MAX: usize = 4;
 #[derive(Default)]
 struct Needed {
     records: Vec<RecordKey>,
+    /// Records whose values are not read.
+    outlines: Vec<RecordKey>,
     /// The heads of keys whose first page is read.
     pages: Vec<RecordKey>,
 }
@@ -30,9 +33,21 @@ impl Needed {
         }
     }
 
+    #[inline]
+    fn add_question(&mut self, question: &Question) {
+        if question.needs_no_value {
+            self.outlines.push(question.key.clone());
+        } else {
+            self.add_read(&question.want);
+        }
+    }
+
     fn tell(&self, cache: &dyn CachedRecords) {
         if self.records.len() > 1 {
             cache.look_ahead(&self.records);
+        }
+        if self.outlines.len() > 1 {
+            cache.look_ahead_to_outlines(&self.outlines);
         }
         if self.pages.len() > 1 {
             cache.look_ahead_to_pages(&self.pages);
@@ -62,6 +77,12 @@ impl Node {
 pub(super) fn prefetch_for_reads<'a>(wants: impl Iterator<Item = &'a ReadWant>, cache: &dyn CachedRecords) {
     let mut needed = Needed::default();
     wants.for_each(|want| needed.add_read(want));
+    needed.tell(cache);
+}
+
+pub(super) fn prefetch_for_questions<'a>(questions: impl Iterator<Item = &'a Question>, cache: &dyn CachedRecords) {
+    let mut needed = Needed::default();
+    questions.for_each(|question| needed.add_question(question));
     needed.tell(cache);
 }
 

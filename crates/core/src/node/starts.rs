@@ -6,7 +6,6 @@ use crate::available::coordinator::fold::Folding;
 use crate::available::coordinator::forward::Forwarding;
 use crate::available::coordinator::lifecycle::Meta;
 use crate::available::coordinator::validate::CheckedTarget;
-use crate::available::coordinator::view::View;
 use crate::available::coordinator::{Operation, put_checks, validate};
 use crate::available::eligibility::{can_stamp, is_able_to_stamp, rank};
 use crate::base::id::OpId;
@@ -56,8 +55,8 @@ impl Node {
         let Some(meta) = self.reserve_operation(origin, deadline) else {
             return;
         };
-        let view = View::start(meta, command, is_disputed, &mut self.site);
-        self.keep_or_refuse(meta, view.map(|view| view.map(Operation::View)));
+        let operation = Operation::start_read(meta, command, is_disputed, &mut self.site);
+        self.keep_or_refuse(meta, operation);
     }
 
     #[inline]

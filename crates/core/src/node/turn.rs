@@ -8,7 +8,7 @@ use crate::model::command::{Command, Get, Put, Target, UpdateKey, ViewKey};
 use crate::model::keyspace::Want;
 use crate::model::storage::CachedRecords;
 use crate::node::Node;
-use crate::node::prefetch::prefetch_for_reads;
+use crate::node::prefetch::prefetch_for_questions;
 use crate::site::local::{Origin, RunsAt};
 
 /// The records of so many commands are prefetched at a time.
@@ -22,6 +22,16 @@ pub(super) struct WaitingCommand {
     pub origin: Origin,
     pub command: Command,
     pub deadline: Time,
+}
+
+impl WaitingCommand {
+    /// This read, with the values that it could do without.
+    pub(super) fn with_values(mut self) -> Self {
+        if let Command::Get(Get { options, .. }) | Command::View(ViewKey { options, .. }) = &mut self.command {
+            options.needs_no_value = false;
+        }
+        self
+    }
 }
 
 impl Node {
@@ -96,7 +106,7 @@ impl Node {
                 .iter()
                 .flatten()
                 .filter(|(question, _)| self.site.routing.is_own(&question.key));
-            prefetch_for_reads(own.map(|(question, _)| &question.want), cache);
+            prefetch_for_questions(own.map(|(question, _)| question), cache);
             for question in questions {
                 let waiting = self.turn.pop_of(&bucket).expect("they were counted");
                 match question {

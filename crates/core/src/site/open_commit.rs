@@ -59,7 +59,10 @@ impl Site {
     /// Closes the open commit if the store must get it before `op`.
     pub(super) fn close_commit_before(&mut self, op: &StoreOp) {
         // The replica holds the records of a commit, so it loads none of them. A clock's mark may precede any write.
-        if !matches!(op, StoreOp::Get { .. } | StoreOp::PutMeta(Meta::ClockMark(_))) {
+        if !matches!(
+            op,
+            StoreOp::Get { .. } | StoreOp::GetOutline(_) | StoreOp::PutMeta(Meta::ClockMark(_))
+        ) {
             self.close_commit();
         }
     }

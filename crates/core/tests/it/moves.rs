@@ -21,6 +21,7 @@ const STRICT: Options = Options {
     by_key: false,
     is_bulk: false,
     is_continued: false,
+    needs_no_value: false,
     leader_wait: LeaderWait::Usual,
     timeout_ms: None,
 };

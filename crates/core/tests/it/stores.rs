@@ -2,6 +2,7 @@
 
 use torc_core::base::id::{NodeId, Token};
 use torc_core::consistent::records;
+use torc_core::model::bucket::StorageClass;
 use torc_core::model::causality::codec;
 use torc_core::model::storage::{Meta, StoreError, StoreOp, StoreReply};
 use torc_core::protocol::effect::Input;
@@ -54,6 +55,10 @@ impl Cluster {
             StoreOp::Get { key, .. } if disk.is_damaged(&key) => StoreReply::Failed(StoreError::Damaged),
             StoreOp::Get { key, .. } => StoreReply::Record(disk.records.get(&key).cloned()),
             StoreOp::Summarize(ask) => ask.reduce(self.store(id, ask.scan())),
+            StoreOp::GetOutline(key) => {
+                let class = StorageClass::Disk;
+                self.store(id, StoreOp::Get { key, class })
+            }
             StoreOp::ScanFronts(ask) => ask.reduce(self.store(id, ask.scan())),
             StoreOp::HashRange(ask) => {
                 self.hashed_pages += 1;

@@ -24,6 +24,7 @@ const ONE_AND_ALL: Options = Options {
     by_key: false,
     is_bulk: false,
     is_continued: false,
+    needs_no_value: false,
     leader_wait: LeaderWait::Usual,
     timeout_ms: None,
 };

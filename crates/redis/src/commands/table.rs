@@ -60,3 +60,19 @@ pub fn find(name: &[u8]) -> Option<&'static Spec> {
 pub fn wait_of(words: &[Bytes]) -> Option<u64> {
     find(words.first()?).filter(|spec| spec.takes(words.len()))?.wait?(words)
 }
+
+/// True for the commands that tell only whether keys exist, their type or their expiry.
+#[inline]
+pub fn reads_no_value(name: &[u8]) -> bool {
+    let names = [
+        "ttl",
+        "pttl",
+        "type",
+        "touch",
+        "exists",
+        "expiretime",
+        "pexpiretime",
+        "torc.watch",
+    ];
+    names.iter().any(|known| name.eq_ignore_ascii_case(known.as_bytes()))
+}

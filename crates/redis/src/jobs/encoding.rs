@@ -11,7 +11,7 @@ use bytes::Bytes;
 use torc_txn::codec::{Reader, put_bytes, put_number};
 use torc_txn::{Job, JobWriter, Language};
 
-use crate::commands::table::find;
+use crate::commands::table::{find, reads_no_value};
 use crate::execution::command_reader::CommandReader;
 use crate::execution::flags::SCRIPT;
 use crate::execution::key_positions::{are_movable, key_positions};
@@ -241,6 +241,15 @@ pub(crate) fn later_keys(job: &Job) -> Vec<&[u8]> {
     };
     let _: Option<()> = read_all();
     keys
+}
+
+/// True if none of the commands that [`later_keys`] looks at reads a value.
+pub(crate) fn reads_only_fronts(job: &Job) -> bool {
+    let Some(mut reader) = open(job, |_, _| {}) else {
+        return false;
+    };
+    let names = std::iter::from_fn(|| Some(skip_command(&mut reader)?.0));
+    names.take(PREFETCH_WORDS_MAX / 2).all(reads_no_value)
 }
 
 /// For a bucket of several Raft groups: passes the keys of each command to `visit` until that returns false. Returns

@@ -51,6 +51,10 @@ impl Language for Redis {
         encoding::later_keys(job)
     }
 
+    fn reads_only_fronts(&self, job: &Job) -> bool {
+        encoding::reads_only_fronts(job)
+    }
+
     fn declare<'a>(&self, job: &'a Job, visit: &mut dyn FnMut(&[&'a [u8]]) -> bool) -> Option<Job> {
         encoding::declare(job, visit)
     }

@@ -47,6 +47,7 @@ mod merging;
 mod monitoring;
 mod new_clusters;
 mod no_space;
+mod outlines;
 mod overload;
 mod owners;
 mod profiles;

@@ -312,6 +312,7 @@ impl Fixture {
             by_key: false,
             is_bulk: false,
             is_continued: false,
+            needs_no_value: false,
             leader_wait: LeaderWait::Usual,
             timeout_ms: Some(TIMEOUT_MS_MAX),
         };

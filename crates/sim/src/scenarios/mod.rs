@@ -29,6 +29,7 @@ mod members;
 mod neighbours;
 mod old_disks;
 mod orders;
+mod outlines;
 mod paced_groups;
 mod pacing;
 mod programs;
@@ -185,6 +186,10 @@ const SCENARIOS: &[(&str, Scenario)] = named![
     orders::only_a_repeat_gets_a_verdict,
     orders::the_first_proposal_is_lost,
     orders::the_verdict_is_lost,
+    outlines::a_new_leader_tells_the_ttl_and_then_the_value,
+    outlines::a_strict_read_writes_back,
+    outlines::one_replica_has_missed_a_delete,
+    outlines::the_first_fields_of_a_hash_are_deleted,
     paced_groups::a_bucket_is_dropped_beside_busy_threads,
     paced_groups::a_snapshot_comes_from_busy_members,
     paced_groups::a_split_meets_busy_threads,

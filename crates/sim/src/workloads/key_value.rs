@@ -396,6 +396,7 @@ impl KeyValueClients {
                 by_key: false,
                 is_bulk: false,
                 is_continued: false,
+                needs_no_value: false,
                 leader_wait: LeaderWait::Usual,
                 timeout_ms: Some(timeout_ms as u32),
             };

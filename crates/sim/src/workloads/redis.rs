@@ -68,6 +68,8 @@ struct InFlight {
     prefixes: Vec<(Expected, RedisKey)>,
     /// This is the first command on the key since a clear was acknowledged, so the key is certainly absent.
     is_cleared: bool,
+    /// A string's value in the answer does not count.
+    needs_no_value: bool,
     /// If the command clears the bucket, its index in `History::flushes`.
     flush: Option<usize>,
 }
@@ -219,6 +221,7 @@ impl RedisClients {
         let (expected, after) = prefix.map_or((&in_flight.expected, &in_flight.after), |(reply, key)| (reply, key));
         let got = match outcome {
             Outcome::Updated(reply, _) => Expected::Reply(reply.clone()),
+            Outcome::View(view, _) if in_flight.needs_no_value => Expected::View(without_value(*view.clone())),
             Outcome::View(view, _) => Expected::View(*view.clone()),
             Outcome::Keys(page) if in_flight.expected.length() == Some(page.counted) => in_flight.expected.clone(),
             Outcome::Keys(page) => Expected::Reply(UpdateReply::Integer(page.counted as i64)),
@@ -347,7 +350,18 @@ impl RedisClients {
         };
         let mut after = self.clients[client].model.clone();
         let mut prefixes = Vec::new();
-        let (command, expected) = if self.rng.percent(30) {
+        let is_view = self.rng.percent(30);
+        // Every fourth run asks `EXISTS` in place of half of its other views.
+        let needs_no_value = is_view && world.setup.seed % 4 == 3 && self.clients[client].told.len() % 4 < 2;
+        let (command, expected) = if needs_no_value {
+            let want = Want::Head;
+            let view = Expected::View(without_value(after.view(&want)));
+            let options = Options {
+                needs_no_value,
+                ..options
+            };
+            (Command::View(ViewKey { target, want, options }), view)
+        } else if is_view {
             let is_count = self.clients[client].told.len().is_multiple_of(2);
             let want = Want::AllFields(if is_count {
                 Position::for_count(KeyKind::Hash)
@@ -394,6 +408,7 @@ impl RedisClients {
                 after,
                 prefixes,
                 is_cleared,
+                needs_no_value,
                 flush: None,
             },
             world,
@@ -438,6 +453,7 @@ impl RedisClients {
                 after: RedisKey::default(),
                 prefixes: Vec::new(),
                 is_cleared: false,
+                needs_no_value: false,
                 flush: Some(flush),
             },
             world,
@@ -501,6 +517,13 @@ impl RedisClients {
             _ => Update::HashDel(vec![field(&mut self.rng)]),
         }
     }
+}
+
+fn without_value(mut view: KeyView) -> KeyView {
+    if let KeyView::String { value, .. } = &mut view {
+        value.clear();
+    }
+    view
 }
 
 fn prefixes_of(chain: &Update, before: &RedisKey) -> Vec<(Expected, RedisKey)> {

@@ -186,6 +186,7 @@ impl Disk {
             | StoreOp::Scan { .. }
             | StoreOp::Summarize(_)
             | StoreOp::HashRange(_)
+            | StoreOp::GetOutline(_)
             | StoreOp::ScanFronts(_)
             | StoreOp::ReadLog { .. }
             | StoreOp::Scrub { .. }

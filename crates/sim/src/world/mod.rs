@@ -329,6 +329,7 @@ impl World {
                         | StoreOp::Scan { .. }
                         | StoreOp::Summarize(_)
                         | StoreOp::HashRange(_)
+                        | StoreOp::GetOutline(_)
                         | StoreOp::ScanFronts(_)
                         | StoreOp::ReadLog { .. }
                         | StoreOp::Scrub { .. }

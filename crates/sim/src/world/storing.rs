@@ -27,6 +27,7 @@ impl World {
             | StoreOp::Scan { .. }
             | StoreOp::Summarize(_)
             | StoreOp::HashRange(_)
+            | StoreOp::GetOutline(_)
             | StoreOp::ScanFronts(_)
             | StoreOp::ReadLog { .. }
             | StoreOp::Scrub { .. }
@@ -70,7 +71,7 @@ impl World {
             StoreOp::Get { class, .. } | StoreOp::Scan { class, .. } => *class == StorageClass::Disk,
             StoreOp::Summarize(ask) => ask.class == StorageClass::Disk,
             StoreOp::HashRange(ask) => ask.class == StorageClass::Disk,
-            StoreOp::ScanFronts(_) | StoreOp::ReadLog { .. } | StoreOp::Scrub { .. } => true,
+            StoreOp::GetOutline(_) | StoreOp::ScanFronts(_) | StoreOp::ReadLog { .. } | StoreOp::Scrub { .. } => true,
             StoreOp::Discard(_)
             | StoreOp::Commit { .. }
             | StoreOp::Apply(_)
@@ -142,6 +143,7 @@ fn records_of(op: &StoreOp) -> Vec<(&RecordKey, &Arc<Record>)> {
         | StoreOp::Scan { .. }
         | StoreOp::Summarize(_)
         | StoreOp::HashRange(_)
+        | StoreOp::GetOutline(_)
         | StoreOp::ScanFronts(_)
         | StoreOp::ReadLog { .. }
         | StoreOp::Scrub { .. }

@@ -13,12 +13,12 @@ use std::sync::atomic::Ordering::Relaxed;
 use bytes::Bytes;
 use torc_core::model::causality::codec;
 use torc_core::model::key::{RecordKey, after_prefix};
+use torc_core::model::outline::Depth;
 use torc_core::model::storage::{Direction, Scrubbed, StoreError};
 
 use crate::base::lock::lock;
 use crate::base::priority::yield_if_due;
 use crate::metadata;
-use crate::tables::entries::Depth;
 use crate::tables::error::is_lost;
 use crate::tables::trees::Tables;
 use crate::tables::verify::{FileVerifier, corrupt};

@@ -13,7 +13,8 @@ use torc_core::base::id::Token;
 use torc_core::base::map::FastMap;
 use torc_core::model::causality::{Record, codec};
 use torc_core::model::key::RecordKey;
-use torc_core::model::storage::StoreError;
+use torc_core::model::outline::{Depth, may_be_outline};
+use torc_core::model::storage::{StoreError, StoreReply};
 
 use crate::base::lock::lock;
 use crate::disk::page_cache::Wait;
@@ -39,13 +40,15 @@ pub(crate) type Others = SmallVec<[Token; 2]>;
 #[derive(Debug)]
 struct Load {
     key: RecordKey,
+    depth: Depth,
     others: Others,
 }
 
 /// What is to be done with the result of a load.
 #[derive(Default)]
 pub(crate) struct FinishedLoad {
-    /// The key under which the record may be cached; `None` if a write has overtaken the load.
+    /// The key under which the record may be cached; `None` if a write has overtaken the load, or if it may have
+    /// found an outline.
     pub cache_as: Option<RecordKey>,
     pub others: Others,
 }
@@ -59,11 +62,12 @@ pub(crate) struct Loads {
 }
 
 impl Loads {
-    /// Registers `token` as waiting for a record. True if no current load of it is under way, so the caller must start
-    /// one under this token.
-    pub(crate) fn wait(&mut self, token: Token, key: &RecordKey) -> bool {
+    /// Registers `token` as waiting for a record. True if no current load of it to that depth is under way, so the
+    /// caller must start one under this token.
+    pub(crate) fn wait(&mut self, token: Token, key: &RecordKey, depth: Depth) -> bool {
         if let Some(first) = self.newest.get(key)
             && let Some(load) = self.loads.get_mut(first)
+            && (load.depth == Depth::Whole || depth == Depth::Outline)
         {
             load.others.push(token);
             return false;
@@ -73,6 +77,7 @@ impl Loads {
             token,
             Load {
                 key: key.clone(),
+                depth,
                 others: Others::new(),
             },
         );
@@ -100,21 +105,30 @@ impl Loads {
     }
 
     /// Finishes a load. `None` if the token is not a load's.
-    pub(crate) fn loaded(&mut self, token: Token) -> Option<FinishedLoad> {
-        let Load { key, others } = self.loads.remove(&token)?;
+    pub(crate) fn loaded(&mut self, token: Token, reply: &StoreReply) -> Option<FinishedLoad> {
+        let Load { key, depth, others } = self.loads.remove(&token)?;
         let is_newest = self.newest.get(&key) == Some(&token);
         if is_newest {
             self.newest.remove(&key);
         }
+        let may_be_cut =
+            depth == Depth::Outline && matches!(reply, StoreReply::Record(Some(record)) if may_be_outline(record));
         Some(FinishedLoad {
-            cache_as: is_newest.then_some(key),
+            cache_as: (is_newest && !may_be_cut).then_some(key),
             others,
         })
     }
 }
 
+/// What a load finds.
+pub(crate) struct Loaded {
+    pub record: Option<Arc<Record>>,
+    /// Only a whole record may be cached.
+    pub depth: Depth,
+}
+
 /// Reads a record, and notes how long that took. A read that `wait` forbids fails with `Unreadable`.
-pub(crate) fn load(shared: &Shared, key: &RecordKey, wait: Wait) -> Result<Option<Arc<Record>>, StoreError> {
+pub(crate) fn load(shared: &Shared, key: &RecordKey, depth: Depth, wait: Wait) -> Result<Loaded, StoreError> {
     let delay = lock(&shared.faults).read_delay;
     if wait == Wait::Never && !delay.is_zero() {
         return Err(StoreError::Unreadable);
@@ -124,14 +138,19 @@ pub(crate) fn load(shared: &Shared, key: &RecordKey, wait: Wait) -> Result<Optio
         && wait != Wait::Always
         && let Some(record) = shared.read_ahead.take(key, &shared.tables)
     {
-        return Ok(record);
+        let depth = Depth::Whole;
+        return Ok(Loaded { record, depth });
     }
     let begun = Instant::now();
-    let stored = found.map_or_else(|| shared.tables.get(key.as_bytes(), wait), |found| found.read(wait))?;
+    let (stored, depth) = match found {
+        Some(found) => (found.read(wait)?, Depth::Whole),
+        None => shared.tables.get_to(depth, key.as_bytes(), wait)?,
+    };
     std::thread::sleep(delay);
     shared.read_latency.record(begun.elapsed());
     let decoded = stored.map(|stored| codec::read(&stored).map(Arc::new)).transpose();
-    decoded.map_err(|_| StoreError::Damaged)
+    let record = decoded.map_err(|_| StoreError::Damaged)?;
+    Ok(Loaded { record, depth })
 }
 
 /// Loads uncached records inline, on the node's thread, where that needs no wait for the disk.
@@ -155,7 +174,7 @@ pub(crate) struct InlineLoads {
 impl InlineLoads {
     /// Tries to load a record. `None` if that would probably wait for the disk. A read that fails also gives `None`,
     /// and is left to a loader thread, which reports the error.
-    pub(crate) fn load(&mut self, shared: &Shared, key: &RecordKey) -> Option<Option<Arc<Record>>> {
+    pub(crate) fn load(&mut self, shared: &Shared, key: &RecordKey, depth: Depth) -> Option<Loaded> {
         if self.missed.as_ref() == Some(key) {
             return None;
         }
@@ -171,15 +190,15 @@ impl InlineLoads {
         } else {
             Wait::Never
         };
-        let loaded = load(shared, key, wait).ok();
+        let loaded = load(shared, key, depth, wait).ok();
         self.missed = loaded.is_none().then(|| key.clone());
         let missed = if loaded.is_none() { 1_000 } else { 0 };
         self.missed_per_mille = (self.missed_per_mille * (SHARE_WEIGHT - 1) + missed) / SHARE_WEIGHT;
         self.found_lately = self.found_lately.saturating_sub(1);
         self.missed_lately = self.missed_lately.saturating_sub(1);
-        match loaded {
-            Some(Some(_)) => self.found_lately = RECENT_LOADS,
-            Some(None) => {}
+        match &loaded {
+            Some(Loaded { record: Some(_), .. }) => self.found_lately = RECENT_LOADS,
+            Some(Loaded { record: None, .. }) => {}
             None => {
                 self.found_lately = RECENT_LOADS;
                 self.missed_lately = RECENT_LOADS;
@@ -190,7 +209,7 @@ impl InlineLoads {
 
     /// Starts reading the uncached records that will be asked for next. It does nothing if recent loads found no
     /// records, since Bloom filters answer quickly for new keys.
-    pub(crate) fn read_ahead<'a>(&self, shared: &Shared, keys: impl Iterator<Item = &'a RecordKey>) {
+    pub(crate) fn read_ahead<'a>(&self, shared: &Shared, keys: impl Iterator<Item = &'a RecordKey>, depth: Depth) {
         if self.found_lately == 0 {
             return;
         }
@@ -200,7 +219,7 @@ impl InlineLoads {
         }
         self.ahead.set((self.ahead.get() + keys.len()).min(READ_AHEAD_KEYS_MAX));
         let for_helper = Arc::clone(&keys);
-        let look_up = move |shared: &Shared| shared.read_ahead.look_up(&for_helper, &shared.tables);
+        let look_up = move |shared: &Shared| shared.read_ahead.look_up(&for_helper, depth, &shared.tables);
         shared.read_ahead_helper.hint(look_up);
         if self.missed_lately > 0 {
             shared.read_ahead.fetch(&keys, &shared.tables);
@@ -219,12 +238,28 @@ mod tests {
     use crate::commit::testing::new_log;
 
     #[test]
+    fn the_load_of_an_outline_answers_no_get_and_fills_the_cache_only_with_a_short_record() {
+        let key = RecordKey::new(BucketId(2), 1, b"k", b"");
+        let found = |bytes| StoreReply::Record(Some(Record::plain(vec![1; bytes].into()).into()));
+        let mut loads = Loads::default();
+        for (bytes, is_cached) in [(64, false), (100, true)] {
+            assert!(loads.wait(Token(1), &key, Depth::Outline));
+            let finished = loads.loaded(Token(1), &found(bytes)).expect("a load");
+            assert_eq!(finished.cache_as.is_some(), is_cached);
+        }
+        assert!(loads.wait(Token(2), &key, Depth::Outline));
+        assert!(loads.wait(Token(3), &key, Depth::Whole));
+        assert!(!loads.wait(Token(4), &key, Depth::Outline));
+    }
+
+    #[test]
     fn while_most_attempts_fail_few_are_made_and_all_again_once_they_succeed() {
         let (_dir, shared, _writer) = new_log();
         let mut inline = InlineLoads::default();
         let mut loaded = |count| {
             let keys = (0..count).map(|number| RecordKey::new(BucketId(2), number, b"k", b""));
-            keys.filter(|key| inline.load(&shared, key).is_some()).count()
+            keys.filter(|key| inline.load(&shared, key, Depth::Whole).is_some())
+                .count()
         };
         assert_eq!(loaded(100), 100);
         lock(&shared.faults).read_delay = Duration::from_secs(1);
@@ -251,7 +286,7 @@ mod tests {
             flush(&key, 1);
             // Reading a block twice in a row caches it, so the helper finds it on any file system.
             (0..2).for_each(|_| drop(tables.get(key.as_bytes(), Wait::Always)));
-            ahead.look_up(std::slice::from_ref(&key), tables);
+            ahead.look_up(std::slice::from_ref(&key), Depth::Whole, tables);
             match expected {
                 1 => assert_eq!(ahead.take(&key, tables), Some(Some(record(1).into()))),
                 2 => flush(&key, 2),
@@ -261,7 +296,8 @@ mod tests {
                     written.expect("written");
                 }
             }
-            assert_eq!(load(&shared, &key, Wait::IfUnknown), Ok(Some(record(expected).into())));
+            let loaded = load(&shared, &key, Depth::Whole, Wait::IfUnknown).map(|loaded| loaded.record);
+            assert_eq!(loaded, Ok(Some(record(expected).into())));
         }
     }
 }

@@ -13,7 +13,7 @@ use torc_core::base::limits::PAGE_BYTES_MAX;
 use torc_core::model::causality::codec;
 use torc_core::model::hashes::{HashRange, PageHasher};
 use torc_core::model::key::RecordKey;
-use torc_core::model::outline::{ScanFronts, add_front};
+use torc_core::model::outline::{Depth, ScanFronts, add_front};
 use torc_core::model::storage::{Direction, Range, ScanPage, StoreError};
 use torc_core::model::summary::{Summarize, Summarizer};
 
@@ -21,7 +21,7 @@ use crate::base::lock::lock;
 use crate::base::priority::yield_if_due;
 use crate::base::ranges::within_bucket;
 use crate::shared::state::Shared;
-use crate::tables::entries::{Depth, Stored};
+use crate::tables::entries::Stored;
 use crate::tables::trees::Entry;
 use crate::wal::memtable::Name;
 use crate::wal::unflushed::{Placed, WalValue};
@@ -239,13 +239,22 @@ impl Scan {
         Ok(hasher.finish(next))
     }
 
-    /// Reads a page, and returns only as much of it as `ask` wants, such as its keys or a count.
-    pub(crate) fn summary(self, ask: &Summarize, passed: &AtomicU64) -> Result<ScanPage, StoreError> {
+    /// Reads a page, and returns only as much of it as `ask` wants, such as its keys or a count. `visit` sees each
+    /// record too.
+    pub(crate) fn summary(
+        self,
+        ask: &Summarize,
+        passed: &AtomicU64,
+        mut visit: impl FnMut(&[u8], Stored<'_>),
+    ) -> Result<ScanPage, StoreError> {
         let summarizer = RefCell::new(Summarizer::new(ask));
         let skips = |name: &[u8]| summarizer.borrow().skips(name);
-        let add = |name: &[u8], stored: Stored<'_>| match stored {
-            Stored::Whole(stored) => summarizer.borrow_mut().add(name, stored),
-            Stored::Outline(outline) => summarizer.borrow_mut().add_outline(name, outline),
+        let add = |name: &[u8], stored: Stored<'_>| {
+            visit(name, stored);
+            match stored {
+                Stored::Whole(stored) => summarizer.borrow_mut().add(name, stored),
+                Stored::Outline(outline) => summarizer.borrow_mut().add_outline(name, outline),
+            }
         };
         let next = self.visit_page(PAGE_BYTES_MAX, passed, skips, add)?;
         Ok(summarizer.into_inner().finish(next))
@@ -480,7 +489,8 @@ mod tests {
                 clears: Vec::new(),
             };
             let scan = Scan::of_outlines(&ask.range, 100, &shared);
-            scan.summary(&ask, &shared.tombstones_passed).expect("readable")
+            scan.summary(&ask, &shared.tombstones_passed, |_name, _stored| {})
+                .expect("readable")
         };
         let summary = summary_from(&head);
         let names = summary.records.iter().map(|(name, _)| name);
@@ -546,7 +556,9 @@ mod tests {
                 .map(|(key, record)| (key.hash64(), record.as_lww().map(LwwRecord::highest)));
             let intact = held[..100].iter().filter(|number| **number != 8);
             assert!(clocks.eq(intact.map(|number| (*number, Some(Hlc(1 + u64::from(number % 3 == 0)))))));
-            let summary = scan().summary(&ask, &shared.tombstones_passed).expect("readable");
+            let summary = scan()
+                .summary(&ask, &shared.tombstones_passed, |_name, _stored| {})
+                .expect("readable");
             assert_eq!(
                 (&summary.damaged, &summary.next),
                 (&vec![key(8)], &Some(key(held[100]).to_bytes()))

@@ -6,14 +6,21 @@ use bytes::Bytes;
 use torc_core::model::bucket::StorageClass;
 use torc_core::model::causality::Record;
 use torc_core::model::key::RecordKey;
+use torc_core::model::outline::Depth;
 use torc_core::model::storage::{AtHand, Direction, Kept, PageSize, Range, ScanPage, TableUsage};
+use torc_core::model::summary::Summarize;
 
 use super::small_keys::{PREFETCHED_FIELDS_MAX, head_and_end, is_within_one_key};
 use super::{CACHE_PARTS, Store};
 
-// `AtHand` is the released name of `CachedRecords`, under which the list of exports knows this implementation.
-impl AtHand for Store {
-    fn at_hand(&mut self, key: &RecordKey, class: StorageClass) -> Option<Option<&Arc<Record>>> {
+impl Store {
+    #[inline]
+    pub(super) fn cached_or_loaded(
+        &mut self,
+        key: &RecordKey,
+        class: StorageClass,
+        depth: Depth,
+    ) -> Option<Option<&Arc<Record>>> {
         if class == StorageClass::Memory {
             return Some(self.memory.get(key));
         }
@@ -28,12 +35,31 @@ impl AtHand for Store {
         if self.loads.is_under_way(key) {
             return None;
         }
-        self.lent = self.inline.load(&self.shared, key)?;
+        let loaded = self.inline.load(&self.shared, key, depth)?;
+        self.lent = loaded.record;
         self.cache_misses += 1;
-        if self.cache.admits(key) {
+        if loaded.depth == Depth::Whole && self.cache.admits(key) {
             self.cache.fill(key, self.lent.as_ref());
         }
         Some(self.lent.as_ref())
+    }
+
+    #[inline]
+    fn look_ahead_to(&self, depth: Depth, keys: &[RecordKey]) {
+        self.cache.look_ahead(keys);
+        let uncached = keys.iter().filter(|key| !self.cache.has(key));
+        self.inline.read_ahead(&self.shared, uncached, depth);
+    }
+}
+
+// `AtHand` is the released name of `CachedRecords`, under which the list of exports knows this implementation.
+impl AtHand for Store {
+    fn at_hand(&mut self, key: &RecordKey, class: StorageClass) -> Option<Option<&Arc<Record>>> {
+        self.cached_or_loaded(key, class, Depth::Whole)
+    }
+
+    fn outline_at_hand(&mut self, key: &RecordKey, class: StorageClass) -> Option<Option<Arc<Record>>> {
+        Some(self.cached_or_loaded(key, class, Depth::Outline)?.cloned())
     }
 
     #[inline]
@@ -64,6 +90,13 @@ impl AtHand for Store {
             StorageClass::Disk if self.shared.is_out_of_service() => None,
             StorageClass::Disk => self.page_of_key(range, size),
         }
+    }
+
+    fn summary_at_hand(&mut self, ask: &Summarize) -> Option<ScanPage> {
+        if ask.class == StorageClass::Memory || self.shared.is_out_of_service() {
+            return None;
+        }
+        self.summary_of_key(ask)
     }
 
     fn lend_page(
@@ -107,9 +140,11 @@ impl AtHand for Store {
     }
 
     fn look_ahead(&self, keys: &[RecordKey]) {
-        self.cache.look_ahead(keys);
-        let uncached = keys.iter().filter(|key| !self.cache.has(key));
-        self.inline.read_ahead(&self.shared, uncached);
+        self.look_ahead_to(Depth::Whole, keys);
+    }
+
+    fn look_ahead_to_outlines(&self, keys: &[RecordKey]) {
+        self.look_ahead_to(Depth::Outline, keys);
     }
 
     fn take(&mut self, key: &RecordKey) -> Option<Option<Arc<Record>>> {
@@ -120,7 +155,7 @@ impl AtHand for Store {
             self.cache_hits += 1;
             return Some(entry);
         }
-        let record = self.inline.load(&self.shared, key)?;
+        let record = self.inline.load(&self.shared, key, Depth::Whole)?.record;
         self.cache_misses += 1;
         Some(record)
     }

@@ -17,9 +17,9 @@ use torc_core::consistent::records;
 use torc_core::model::bucket::{Durability, StorageClass};
 use torc_core::model::causality::{Record, codec};
 use torc_core::model::key::RecordKey;
+use torc_core::model::outline::Depth;
 use torc_core::model::storage::{
-    Apply, BootState, CachedRecords, CleanMarker, Direction, Meta, PageSize, Range, StoreError, StoreOp, StoreReply,
-    TableUsage, Write,
+    Apply, BootState, CleanMarker, Direction, Meta, PageSize, Range, StoreError, StoreOp, StoreReply, TableUsage, Write,
 };
 
 use crate::api::options::{Budget, Faults};
@@ -111,7 +111,8 @@ impl Store {
             return Some(StoreReply::Failed(StoreError::OutOfService));
         }
         match op {
-            StoreOp::Get { key, class } => self.read(token, key, class),
+            StoreOp::Get { key, class } => self.read(token, key, class, Depth::Whole),
+            StoreOp::GetOutline(key) => self.read(token, key, StorageClass::Disk, Depth::Outline),
             StoreOp::Scan {
                 range,
                 direction,
@@ -141,7 +142,8 @@ impl Store {
             StoreOp::Summarize(ask) => {
                 let scan = Scan::of_outlines(&ask.range, ask.records_max, &self.shared);
                 self.shared.reader.push(token, move |shared| {
-                    scan.summary(&ask, &shared.tombstones_passed).map(StoreReply::Page)
+                    let page = scan.summary(&ask, &shared.tombstones_passed, |_name, _stored| {});
+                    page.map(StoreReply::Page)
                 });
                 None
             }
@@ -380,14 +382,16 @@ impl Store {
     }
 
     /// Reads a record inline, which costs less than two thread hops, unless that would wait for the disk.
-    fn read(&mut self, token: Token, key: RecordKey, class: StorageClass) -> Option<StoreReply> {
-        if let Some(record) = self.at_hand(&key, class) {
+    fn read(&mut self, token: Token, key: RecordKey, class: StorageClass, depth: Depth) -> Option<StoreReply> {
+        if let Some(record) = self.cached_or_loaded(&key, class, depth) {
             return Some(StoreReply::Record(record.cloned()));
         }
         self.cache_misses += 1;
-        if self.loads.wait(token, &key) {
-            let load = move |shared: &Shared| loads::load(shared, &key, Wait::Always).map(StoreReply::Record);
-            self.shared.loaders.push(token, load);
+        if self.loads.wait(token, &key, depth) {
+            self.shared.loaders.push(token, move |shared| {
+                let loaded = loads::load(shared, &key, depth, Wait::Always)?;
+                Ok(StoreReply::Record(loaded.record))
+            });
         }
         None
     }
@@ -406,7 +410,7 @@ impl Store {
             self.cache.clear();
             self.loads.invalidate_all();
         }
-        let FinishedLoad { cache_as, others } = self.loads.loaded(token).unwrap_or_default();
+        let FinishedLoad { cache_as, others } = self.loads.loaded(token, reply).unwrap_or_default();
         match (cache_as, reply) {
             (Some(key), StoreReply::Record(record)) => self.cache.fill(&key, record.as_ref()),
             (Some(_), StoreReply::Failed(StoreError::Damaged)) => lock(&self.shared.stats).damaged_records += 1,

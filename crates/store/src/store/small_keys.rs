@@ -9,13 +9,16 @@ use bytes::Bytes;
 use smallvec::SmallVec;
 use torc_core::base::id::Token;
 use torc_core::base::limits::SORT_KEY_BYTES_MAX;
-use torc_core::model::causality::codec;
+use torc_core::model::causality::{Record, codec};
 use torc_core::model::key::RecordKey;
+use torc_core::model::outline::LONG_BYTES;
 use torc_core::model::storage::{Direction, Kept, PageSize, Range, ScanPage};
+use torc_core::model::summary::{Detail, Summarize};
 
 use super::Store;
 use crate::memory::name_list::{NAMES_MAX, NameList};
 use crate::reads::scan::Scan;
+use crate::tables::entries::Stored;
 
 /// A scan of one key reads this many records inline before it is handed to a reader: that is cheaper than two thread
 /// hops.
@@ -109,6 +112,28 @@ impl Store {
         (!is_cut_short || few == size.records_max).then_some(page)
     }
 
+    /// The summary of a few records from a key's head on; `None` for any other, and if they can't be read.
+    pub(super) fn summary_of_key(&mut self, ask: &Summarize) -> Option<ScanPage> {
+        let (head, end) = head_and_end(&ask.range)?;
+        if ask.detail != Detail::Keys || ask.records_max > INLINE_SCAN_RECORDS {
+            return None;
+        }
+        let mut records = Vec::new();
+        let scan = Scan::of_outlines(&ask.range, ask.records_max, &self.shared);
+        let keep = |name: &[u8], stored: Stored<'_>| records.push(short_record(name, stored));
+        let summary = scan.summary(ask, &self.shared.tombstones_passed, keep).ok()?;
+        self.cache_misses += 1;
+        if let Some(records) = records.into_iter().collect() {
+            let page = ScanPage {
+                records,
+                next: summary.next.clone(),
+                ..ScanPage::default()
+            };
+            self.cache_key(&head, end, &page);
+        }
+        Some(summary)
+    }
+
     fn cached_page(&self, head: &RecordKey, end: &[u8], size: PageSize) -> Option<ScanPage> {
         let mut page = ScanPage::default();
         page.next = self.visit_cached((head, end), size, |key, kept| {
@@ -150,10 +175,7 @@ impl Store {
                     return Some(Some(key.to_bytes()));
                 }
                 records += 1;
-                bytes += match record {
-                    Kept::Encoded(stored) => stored.len(),
-                    Kept::Decoded(record) => record.weight(),
-                };
+                bytes += record.bytes();
                 visit(key, record)?;
             }
         }
@@ -175,6 +197,15 @@ impl Store {
         let list = NameList::encode(end, sort_keys.filter(|sort_key| !sort_key.is_empty()));
         self.cache.set_names(head, &list);
     }
+}
+
+/// `None` for a long record, and for a damaged one.
+fn short_record(name: &[u8], stored: Stored<'_>) -> Option<(RecordKey, Arc<Record>)> {
+    if stored.bytes() >= LONG_BYTES {
+        return None;
+    }
+    let record = codec::read(&Bytes::copy_from_slice(stored.form())).ok()?;
+    Some((RecordKey::from_bytes(name)?, record.into()))
 }
 
 /// If a range begins at a key's head and ends within that key: the head, and the sort key at which it ends.

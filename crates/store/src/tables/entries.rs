@@ -6,7 +6,7 @@ use std::io::ErrorKind;
 use std::sync::Arc;
 
 use lsm_tree::{InternalValue, Slice};
-use torc_core::model::outline::Outline;
+use torc_core::model::outline::{Depth, Outline};
 
 use crate::disk::page_cache::Wait;
 use crate::tables::blob_files::{BlobFiles, Unread};
@@ -18,13 +18,6 @@ use crate::wal::format::NO_RECORD;
 
 /// A scan that waits for a value has the kernel fetch those of the next entries: twice as many each time, up to this.
 const AHEAD_ENTRIES_MAX: usize = 64;
-
-/// How much of a long record a scan needs.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Depth {
-    Whole,
-    Outline,
-}
 
 /// What a scan finds under a name. It keeps its whole block in memory.
 pub(crate) enum Found {
@@ -97,7 +90,7 @@ impl<I: Iterator<Item = lsm_tree::Result<InternalValue>>> Entries<I> {
     fn resolve(&mut self, entry: &InternalValue) -> lsm_tree::Result<Option<Found>> {
         let name = &entry.key.user_key;
         let stored = if let Some(pointer) = self.values.pointer_of(entry) {
-            if self.has_enough(&pointer) {
+            if self.depth == Depth::Outline && self.values.sound_outline(&pointer).is_some() {
                 return Ok(Some(Found::Outlined(entry.value.clone())));
             }
             match self.read(name, &pointer) {
@@ -116,12 +109,6 @@ impl<I: Iterator<Item = lsm_tree::Result<InternalValue>>> Entries<I> {
             entry.value.clone()
         };
         Ok(Some(Found::Whole(stored)))
-    }
-
-    /// An outline must not vouch for a value that may be damaged.
-    fn has_enough(&self, pointer: &Pointer<'_>) -> bool {
-        let is_sound = || self.values.file_of(pointer.number).is_some_and(|file| !file.is_bad());
-        self.depth == Depth::Outline && pointer.outline.is_some() && is_sound()
     }
 
     fn read(&mut self, name: &[u8], pointer: &Pointer<'_>) -> std::io::Result<Vec<u8>> {

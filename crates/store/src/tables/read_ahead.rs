@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex};
 
 use torc_core::model::causality::{Record, codec};
 use torc_core::model::key::RecordKey;
+use torc_core::model::outline::Depth;
 use twox_hash::XxHash3_64;
 
 use crate::base::lock::lock;
@@ -47,13 +48,14 @@ impl Default for ReadAhead {
 
 impl ReadAhead {
     /// Looks the keys up, on the helper's thread. A look-up that would wait for the disk gives no result, but starts
-    /// the read of its block.
-    pub(crate) fn look_up(&self, keys: &[RecordKey], tables: &Tables) {
+    /// the read of its block. Nor does one that finds an outline.
+    pub(crate) fn look_up(&self, keys: &[RecordKey], depth: Depth, tables: &Tables) {
         for key in keys.iter().rev().filter(|key| self.claim(key)) {
             let changes = tables.changes();
-            let stored = tables.get(key.as_bytes(), Wait::Never).ok();
-            let decoded = stored.and_then(|stored| stored.map(|stored| codec::read(&stored)).transpose().ok());
-            if let Some(record) = decoded {
+            let Ok((stored, Depth::Whole)) = tables.get_to(depth, key.as_bytes(), Wait::Never) else {
+                continue;
+            };
+            if let Ok(record) = stored.map(|stored| codec::read(&stored)).transpose() {
                 let (slot, _) = self.slot(key);
                 let key = key.clone();
                 let record = record.map(Arc::new);

@@ -16,6 +16,7 @@ use lsm_tree::merge::Merger;
 use lsm_tree::mvcc_stream::MvccStream;
 use lsm_tree::table::filter::standard_bloom::Builder;
 use lsm_tree::{AbstractTree, AnyTree, BlobFile, BoxedIterator, InternalValue, Slice, Table, ValueType};
+use torc_core::model::outline::{Depth, Outline};
 use torc_core::model::storage::Direction;
 
 use crate::disk::page_cache::Wait;
@@ -114,18 +115,28 @@ impl TreeSnapshot {
 
     /// A name's value, copied into a buffer of its exact size.
     pub(crate) fn get(&self, name: &[u8], wait: Wait) -> lsm_tree::Result<Option<Bytes>> {
+        Ok(self.get_to(Depth::Whole, name, wait)?.0)
+    }
+
+    /// Like [`Self::get`], but a long record may come as its outline's form. The result says which it is.
+    pub(crate) fn get_to(&self, depth: Depth, name: &[u8], wait: Wait) -> lsm_tree::Result<(Option<Bytes>, Depth)> {
         let Some(found) = self.find(0, name, wait)? else {
-            return Ok(None);
+            return Ok((None, Depth::Whole));
         };
-        if let Some(pointer) = self.values.pointer_of(&found) {
-            return Ok(Some(self.values.read(name, &pointer, wait)?.into()));
-        }
-        let Some(pointer) = blob_pointer::pointer_of(&found) else {
-            return Ok((!found.is_tombstone()).then(|| Bytes::copy_from_slice(&found.value)));
+        let stored = if let Some(pointer) = self.values.pointer_of(&found) {
+            if depth == Depth::Outline
+                && let Some(outline) = self.values.sound_outline(&pointer)
+            {
+                return Ok((Some(Bytes::copy_from_slice(outline.form)), Depth::Outline));
+            }
+            Some(self.values.read(name, &pointer, wait)?.into())
+        } else if let Some(pointer) = blob_pointer::pointer_of(&found) {
+            wait.allow_unknown()?;
+            Some(self.blobs.read(name, &pointer).map_err(io::Error::from)?.into())
+        } else {
+            (!found.is_tombstone()).then(|| Bytes::copy_from_slice(&found.value))
         };
-        wait.allow_unknown()?;
-        let stored = self.blobs.read(name, &pointer).map_err(io::Error::from)?;
-        Ok(Some(stored.into()))
+        Ok((stored, Depth::Whole))
     }
 
     /// The newest entry of a name, in the runs from `first_run` on.
@@ -192,6 +203,12 @@ impl ValueSet {
     pub(super) fn pointer_of<'a>(&self, entry: &'a InternalValue) -> Option<Pointer<'a>> {
         self.pointer(&entry.value)
             .filter(|_pointer| entry.key.value_type == ValueType::Value)
+    }
+
+    /// A pointer's outline, which must not vouch for a value that may be damaged.
+    pub(super) fn sound_outline<'a>(&self, pointer: &Pointer<'a>) -> Option<Outline<'a>> {
+        let file = self.file_of(pointer.number)?;
+        if file.is_bad() { None } else { pointer.outline }
     }
 }
 

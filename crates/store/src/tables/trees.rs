@@ -11,6 +11,7 @@ use bytes::Bytes;
 use itertools::Itertools;
 use lsm_tree::{AbstractTree, Cache, Slice};
 use torc_core::model::key::RecordKey;
+use torc_core::model::outline::Depth;
 use torc_core::model::storage::{Corruption, Direction, StoreError};
 
 use crate::api::error::OpenError;
@@ -19,7 +20,7 @@ use crate::directory::VALUES;
 use crate::disk::page_cache::Wait;
 use crate::disk::read_errors::ReadErrors;
 use crate::metadata;
-use crate::tables::entries::{Depth, Entries, Found};
+use crate::tables::entries::{Entries, Found};
 use crate::tables::error::{guard, guarded, to_open_error, to_store_error};
 use crate::tables::held_files::spare_files;
 use crate::tables::tree::{self, BLOCK_BYTES, RUNS_MAX, Tree};
@@ -191,9 +192,14 @@ impl Tables {
         }
     }
 
-    /// A name's value, copied into a buffer of its exact size.
+    #[cfg(test)]
     pub(crate) fn get(&self, name: &[u8], wait: Wait) -> Result<Option<Bytes>, StoreError> {
-        guard(|| self.tree_of(name).read().get(name, wait)).map_err(to_store_error)
+        Ok(self.get_to(Depth::Whole, name, wait)?.0)
+    }
+
+    /// A name's value, copied into a buffer of its exact size, and whether that is only the form of its outline.
+    pub(crate) fn get_to(&self, depth: Depth, name: &[u8], wait: Wait) -> Result<(Option<Bytes>, Depth), StoreError> {
+        guard(|| self.tree_of(name).read().get_to(depth, name, wait)).map_err(to_store_error)
     }
 
     /// Prefetches the block of a name into the page cache. Errors are left to the read that follows.

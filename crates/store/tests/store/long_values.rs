@@ -1,13 +1,15 @@
 //! Long values in value files: what is answered without them, and their space.
 
+use std::sync::Arc;
+
 use torc_core::base::random::Random;
-use torc_core::base::time::Wall;
+use torc_core::base::time::{Hlc, Wall};
 use torc_core::model::bucket::{Durability, StorageClass};
-use torc_core::model::causality::Record;
+use torc_core::model::causality::{LwwRecord, Payload, Record, Value};
 use torc_core::model::hashes::HashRange;
 use torc_core::model::key::RecordKey;
 use torc_core::model::outline::ScanFronts;
-use torc_core::model::storage::{ScanPage, StoreError, StoreOp, StoreReply};
+use torc_core::model::storage::{CachedRecords, Range, ScanPage, StoreError, StoreOp, StoreReply};
 use torc_core::model::summary::{Detail, Summarize};
 
 use crate::harness::{BUCKET, Dir, Tested, all_of, commit, key, write};
@@ -17,6 +19,16 @@ fn noise(seed: u64) -> Vec<u8> {
     (0..600 + seed % 600)
         .flat_map(|_| random.next_u64().to_le_bytes())
         .collect()
+}
+
+/// A long record of an available bucket. Summaries leave out those without a clock.
+fn stamped(seed: u64) -> Option<Arc<Record>> {
+    let mut record = LwwRecord {
+        payload: Payload::Value(Value::plain(noise(seed).into())),
+        ..LwwRecord::default()
+    };
+    record.timestamp.hlc = Hlc(1);
+    Some(Record::Lww(record).into())
 }
 
 fn flushed(tested: Tested) -> Tested {
@@ -83,10 +95,14 @@ fn fronts_leave_out_the_names_without_the_infix_and_count_them_towards_the_page(
 #[ignore = "takes seconds: cargo xtask ci tests"]
 fn listings_are_alike_wherever_the_records_lie_and_need_no_value_file() {
     let mut tested = Dir::in_memory().open();
-    tested.fill(0..20, noise);
+    tested.run([commit(
+        (0..20).map(|at| write(key(at), stamped(at))),
+        Durability::Synced,
+    )]);
     let plain = (20..40).map(|at| write(key(at), Some(Record::plain(noise(at).into()).into())));
     tested.run([commit(plain, Durability::Synced)]);
     let in_log = listings(&mut tested);
+    assert!(in_log[0].records.len() >= 10);
     let mut tested = flushed(tested);
     assert!(listings(&mut tested) == in_log, "in blob files");
     let dir = upgraded(tested).stop();
@@ -96,6 +112,37 @@ fn listings_are_alike_wherever_the_records_lie_and_need_no_value_file() {
     let mut tested = dir.open();
     assert!(listings(&mut tested) == in_log, "in value files");
     assert_eq!(tested.get(&key(1)), Err(StoreError::Damaged));
+}
+
+#[test]
+#[ignore = "takes seconds: cargo xtask ci tests"]
+fn an_outline_is_read_in_place_of_a_long_record_and_is_never_cached_as_that() {
+    let mut tested = upgraded(Dir::in_memory().open());
+    let plain = |value: &[u8]| Some(Record::plain(value.to_vec().into()).into());
+    let head = RecordKey::new(BUCKET, 1, b"k", b"");
+    let writes = [write(key(2), plain(&noise(1))), write(head.clone(), stamped(2))];
+    tested.run([commit(writes, Durability::Synced)]);
+    let mut tested = flushed(tested);
+    let ask = Summarize {
+        range: Range {
+            bucket: BUCKET,
+            start: head.to_bytes(),
+            end: Some(head.with_sort_key(&[2]).to_bytes()),
+        },
+        class: StorageClass::Disk,
+        records_max: 8,
+        detail: Detail::Keys,
+        clears: Vec::new(),
+    };
+    // A cache may admit a record only when it is read again.
+    for _ in 0..3 {
+        let front = tested.ask(StoreOp::GetOutline(key(2)));
+        assert_eq!(front, StoreReply::Record(plain(&noise(1)[..64])));
+        let summary = tested.store.summary_at_hand(&ask).expect("it is within one key");
+        assert_eq!(summary.records.len(), 1);
+    }
+    assert_eq!(tested.get(&key(2)), Ok(plain(&noise(1))));
+    assert_eq!(tested.get(&head), Ok(stamped(2)));
 }
 
 #[test]

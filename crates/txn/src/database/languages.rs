@@ -131,6 +131,7 @@ pub(crate) trait DynLanguage: TrimSweeper {
     fn check(&self, job: Job) -> Option<Job>;
     fn table_of(&self, job: &Job) -> Option<Arc<str>>;
     fn later_keys<'a>(&self, job: &'a Job) -> Vec<&'a [u8]>;
+    fn reads_only_fronts(&self, job: &Job) -> bool;
     fn declare<'a>(&self, job: &'a Job, visit: &mut dyn FnMut(&[&'a [u8]]) -> bool) -> Option<Job>;
     fn divide<'a>(&self, job: &'a Job, part_of: &mut dyn FnMut(&[&'a [u8]]) -> Option<usize>) -> Vec<Job>;
     fn listed_page(&self, job: &Job) -> Option<ListedPage>;
@@ -154,6 +155,10 @@ impl<L: Language> DynLanguage for L {
 
     fn later_keys<'a>(&self, job: &'a Job) -> Vec<&'a [u8]> {
         Language::later_keys(self, job)
+    }
+
+    fn reads_only_fronts(&self, job: &Job) -> bool {
+        Language::reads_only_fronts(self, job)
     }
 
     fn declare<'a>(&self, job: &'a Job, visit: &mut dyn FnMut(&[&'a [u8]]) -> bool) -> Option<Job> {

@@ -130,7 +130,13 @@ impl Memory {
                     self.database.abort(Error::Unreadable);
                     Given::Nothing
                 }
-                Step::Get(name) => Given::Record(self.records.get(&name).cloned()),
+                Step::Get(name) => {
+                    let mut record = self.records.get(&name).cloned();
+                    if self.database.wanted_fronts().is_some() {
+                        record.iter_mut().for_each(|record| record.truncate(FRONT_BYTES));
+                    }
+                    Given::Record(record)
+                }
                 Step::Scan(range) => {
                     let mut page = self.page(&range);
                     if let Some(Fronts { infix }) = self.database.wanted_fronts() {

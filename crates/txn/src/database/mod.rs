@@ -104,7 +104,7 @@ impl Database {
         self
     }
 
-    /// `Some` if the [`Step::Scan`] that the driver has just got needs less than all records whole.
+    /// `Some` if the [`Step::Scan`] or [`Step::Get`] that the driver has just got needs less than all records whole.
     pub fn wanted_fronts(&self) -> Option<Fronts> {
         self.tx.wanted_fronts.borrow().clone()
     }
@@ -243,6 +243,12 @@ impl Database {
     pub fn later_keys<'a>(&self, job: &'a Job) -> Vec<&'a [u8]> {
         let language = self.languages.find(job.language());
         language.map(|language| language.later_keys(job)).unwrap_or_default()
+    }
+
+    /// See [`Language::reads_only_fronts`](crate::Language::reads_only_fronts).
+    pub fn reads_only_fronts(&self, job: &Job) -> bool {
+        let language = self.languages.find(job.language());
+        !job.may_write() && language.is_some_and(|language| language.reads_only_fronts(job))
     }
 
     fn start(&mut self, call: Option<RunningCall>, context: JobContext, coroutine: Coroutine) {

@@ -37,7 +37,7 @@ pub struct Page {
     pub next: Option<Bytes>,
 }
 
-/// What a scan of heads needs: only the first [`FRONT_BYTES`](crate::limits::FRONT_BYTES) of each record.
+/// What a read of heads needs: only the first [`FRONT_BYTES`](crate::limits::FRONT_BYTES) of each record.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Fronts {
     /// The page may leave out the records whose names lack these bytes.

@@ -26,6 +26,18 @@ impl Tx {
         record.map_or(Ok(None), |record| self.meet(key, &record))
     }
 
+    /// Like [`Self::head`], but the store need not read a long string. The head's body may be cut.
+    pub async fn head_front(&self, key: &[u8]) -> Result<Option<Head>> {
+        self.work(1).await;
+        self.sample_key(key);
+        let record = match self.find_head(key) {
+            Some(record) => record,
+            None if self.is_coordinated() => Box::pin(self.load_head(key)).await,
+            None => return Box::pin(self.load_head_front(key)).await,
+        };
+        record.map_or(Ok(None), |record| self.meet(key, &record))
+    }
+
     /// The head of a key that must be absent or of this kind.
     pub async fn head_of(&self, key: &[u8], kind: Kind) -> Result<Option<Head>> {
         match self.head(key).await? {
@@ -280,6 +292,16 @@ impl Tx {
         heads.swap(0, 1);
         heads[0] = (name, record.clone());
         record
+    }
+
+    async fn load_head_front(&self, key: &[u8]) -> Result<Option<Head>> {
+        let name = Name::copy_from_slice(&self.state().root.head_name(key));
+        let front = self.load_front(&name).await;
+        self.count_read(key, front.as_ref());
+        match front {
+            Some(front) => self.meet_front(key, &front).await,
+            None => Ok(None),
+        }
     }
 
     #[inline]

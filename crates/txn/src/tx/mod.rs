@@ -34,6 +34,7 @@ use crate::model::limits::{FRONT_BYTES, HELD_BYTES_MAX, ITEM_BYTES};
 use crate::model::names::{Name, mixed};
 use crate::model::page::{Direction, Fronts, Page, Range};
 use crate::model::step::{Given, Step};
+use crate::mutants::{Mutant, active};
 use crate::state::job::last_page::LastPage;
 use crate::state::job::work::cost;
 use crate::state::leader::State;
@@ -44,7 +45,7 @@ pub struct Tx {
     /// Why the coroutine has stopped: it needs a step, or asks to be aborted.
     pub(crate) wanted: Cell<Option<Result<Step>>>,
     pub(crate) given: Cell<Given>,
-    /// `Some` if the last scan that was asked for needs only the fronts of its records.
+    /// `Some` if the last read that was asked for needs only the fronts of its records.
     pub(crate) wanted_fronts: RefCell<Option<Fronts>>,
     /// The bucket's languages. Any job that makes room may have to delete the elements that they have trimmed.
     pub(crate) trim_sweepers: Vec<Rc<dyn TrimSweeper>>,
@@ -124,6 +125,23 @@ impl Tx {
 
     /// Asks the driver for a record that [`State::find`] has not found.
     async fn load(&self, name: &Name) -> Option<Bytes> {
+        let record = self.ask_for_record(name, None).await;
+        self.state().on_loaded(name, record.as_deref());
+        record
+    }
+
+    /// Like [`Self::load`], but the driver may cut the record to its front.
+    async fn load_front(&self, name: &Name) -> Option<Bytes> {
+        let record = self.ask_for_record(name, Some(Fronts::default())).await;
+        let may_be_cut = record.as_ref().is_some_and(|record| record.len() == FRONT_BYTES);
+        if !may_be_cut || active(Mutant::FrontTakenForRecord) {
+            self.state().on_loaded(name, record.as_deref());
+        }
+        record
+    }
+
+    async fn ask_for_record(&self, name: &Name, fronts: Option<Fronts>) -> Option<Bytes> {
+        self.wanted_fronts.replace(fronts);
         let wanted = if self.is_split() && self.state().write_set.access.obstacle.is_some() {
             Err(Error::OutOfReach)
         } else {
@@ -132,7 +150,6 @@ impl Tx {
         let Given::Record(record) = self.ask(wanted).await else {
             panic!("the driver answers a get with a record");
         };
-        self.state().on_loaded(name, record.as_deref());
         record
     }
 

@@ -27,6 +27,7 @@ pub(crate) mod lifecycle;
 pub(crate) mod list;
 pub(crate) mod long_answers;
 pub(crate) mod merged;
+pub(crate) mod outline_read;
 pub(crate) mod put;
 pub(crate) mod put_checks;
 pub(crate) mod read_round;
@@ -54,6 +55,8 @@ pub(crate) enum Operation {
     Update(Box<update::Updating>),
     /// Gets and Redis reads that need the records of peers.
     View(Box<view::View>),
+    /// Gets and Redis reads that need no values.
+    Outline(Box<outline_read::OutlineRead>),
     /// The length of a hash or a set.
     CountFields(Box<count_fields::CountingFields>),
     /// Listings of the sort keys under one partition key.
@@ -82,6 +85,7 @@ impl Operation {
             Self::Put(operation) => operation.on(event, site),
             Self::Update(operation) => operation.on(event, site),
             Self::View(operation) => operation.on(event, site),
+            Self::Outline(operation) => operation.on(event, site),
             Self::CountFields(operation) => operation.on(event, site),
             Self::List(operation) => operation.on(event, site),
             Self::Keys(operation) => operation.on(event, site),
@@ -120,7 +124,7 @@ impl Operation {
             Command::View(ref view) if let Some(begun) = count_fields::CountingFields::start(meta, view, site) => {
                 Some(Self::CountFields(Box::new(begun)))
             }
-            Command::Get(_) | Command::View(_) => view::View::start(meta, command, false, site)?.map(Self::View),
+            Command::Get(_) | Command::View(_) => Self::start_read(meta, command, false, site)?,
             Command::List(command) => list::Listing::start(meta, command, site)?.map(Self::List),
             Command::Keys(command) => keys::Walking::start(meta, command, site)?.map(Self::Keys),
             Command::Batch(command) => batch::Batching::start(meta, command, site)?.map(Self::Batch),
@@ -134,5 +138,18 @@ impl Operation {
                 parts => batch::Batching::start_import(meta, parts, site).map(Self::Batch),
             },
         })
+    }
+
+    /// Like [`Self::start`], for a get or a view. Replicas that have disputed it must send their records.
+    pub(crate) fn start_read(
+        meta: Meta,
+        command: Command,
+        is_disputed: bool,
+        site: &mut Site,
+    ) -> Result<Option<Self>, Failure> {
+        if !is_disputed && let Some(begun) = outline_read::OutlineRead::start(meta, &command, site) {
+            return Ok(Some(Self::Outline(Box::new(begun))));
+        }
+        Ok(view::View::start(meta, command, is_disputed, site)?.map(Self::View))
     }
 }

@@ -41,6 +41,8 @@ pub(crate) struct Reading {
     /// A record may be loaded if that takes no waiting. A read that may be repeated must not, since the cache would
     /// take it for two.
     pub may_load: bool,
+    /// A long record that is loaded may come without its values.
+    pub needs_no_value: bool,
     is_broken: bool,
 }
 
@@ -55,10 +57,7 @@ impl Reading {
 
     #[inline]
     fn add(&mut self, key: &RecordKey, kept: Kept<'_>) {
-        self.bytes += match kept {
-            Kept::Encoded(stored) => stored.len(),
-            Kept::Decoded(record) => record.weight(),
-        };
+        self.bytes += kept.bytes();
         if let Some(digest) = &mut self.digest {
             digest.add_record(key, kept);
         }
@@ -196,6 +195,11 @@ impl LocalReplica {
                     }
                     let kept = match cache.kept(key, class) {
                         Some(kept) => kept,
+                        None if reading.may_load && reading.needs_no_value => {
+                            let record = cache.outline_at_hand(key, class)?;
+                            record.iter().for_each(|record| reading.add(key, Kept::Decoded(record)));
+                            continue;
+                        }
                         None if reading.may_load => cache.at_hand(key, class)?.map(|record| Kept::Decoded(record)),
                         None => return None,
                     };

@@ -19,7 +19,7 @@ use crate::model::read::{AnswerLimit, ReadWant};
 use crate::model::storage::{
     CachedRecords, Direction, Kept, PageSize, Range, ScanPage, StoreError, StoreOp, StoreReply,
 };
-use crate::model::summary::Detail;
+use crate::model::summary::{Detail, Summarize};
 use crate::protocol::message::{ReadAnswer, Refusal};
 use crate::protocol::read_batch::{COPY_BYTES_MAX, CopiesBuilder};
 use crate::site::Site;
@@ -191,8 +191,8 @@ impl LocalReplica {
                     None => self.read_page(id, &mut job, (range, page_size(*records_max, *bytes_max)), site, cache),
                     Some(Detail::Fields) => self.count_fields(id, &mut job, &range, site, cache),
                     Some(detail) => {
-                        let scan = summarize(&mut job, range, *records_max, *detail, site);
-                        self.ask_page(id, &mut job, scan, site);
+                        let ask = summarize(&mut job, range, *records_max, *detail, site);
+                        self.read_summary(id, &mut job, ask, site, cache);
                     }
                 }
             }
@@ -255,11 +255,7 @@ impl LocalReplica {
     ) {
         let class = site.class_of(range.bucket);
         if let Some(page) = cache.page_at_hand(&range, class, size) {
-            let commit = if active(Mutant::CachedPageUndurable) {
-                None
-            } else {
-                self.commit_in(&page)
-            };
+            let commit = self.commit_in_cached(&page);
             job.add_page(page, site);
             return self.wait_for(id, job, commit);
         }
@@ -272,6 +268,38 @@ impl LocalReplica {
             is_background: false,
         };
         self.ask_page(id, job, scan, site);
+    }
+
+    /// The summary of a few records under one key needs no store operation, which would close the open commit.
+    fn read_summary(
+        &mut self,
+        id: JobId,
+        job: &mut ReadJob,
+        ask: Summarize,
+        site: &mut Site,
+        cache: &mut dyn CachedRecords,
+    ) {
+        // The keys tell which commits to wait for.
+        let with_keys = || Summarize {
+            detail: Detail::Keys,
+            ..ask.clone()
+        };
+        if matches!(ask.detail, Detail::Keys | Detail::Nothing)
+            && let Some(mut page) = cache.summary_at_hand(&with_keys())
+        {
+            let commit = self.commit_in_cached(&page);
+            if ask.detail == Detail::Nothing {
+                page.records.clear();
+            }
+            job.add_page(page, site);
+            return self.wait_for(id, job, commit);
+        }
+        self.ask_page(id, job, StoreOp::Summarize(Box::new(ask)), site);
+    }
+
+    fn commit_in_cached(&self, page: &ScanPage) -> Option<CommitId> {
+        self.commit_in(page)
+            .filter(|_commit| !active(Mutant::CachedPageUndurable))
     }
 
     fn ask_page(&mut self, id: JobId, job: &mut ReadJob, scan: StoreOp, site: &mut Site) {

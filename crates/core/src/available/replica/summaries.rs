@@ -9,13 +9,13 @@ use crate::base::limits::{RECORD_BYTES_EXPECTED, SUMMARY_RECORDS_MAX};
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Hlc;
 use crate::model::read::AnswerLimit;
-use crate::model::storage::{Range, StoreOp};
+use crate::model::storage::Range;
 use crate::model::summary::{Detail, Summarize};
 use crate::site::Site;
 
 /// Builds the store request for a summary. `job.answer.cleared` must already list the FLUSHDB clocks of the range's
 /// partitions, since the summary leaves out what they hide.
-pub(super) fn summarize(job: &mut ReadJob, range: Range, records_max: u32, detail: Detail, site: &Site) -> StoreOp {
+pub(super) fn summarize(job: &mut ReadJob, range: Range, records_max: u32, detail: Detail, site: &Site) -> Summarize {
     let partitions = site.routing.partitions();
     let mut clears = Vec::new();
     for &(partition, _, at) in &job.answer.cleared {
@@ -29,13 +29,13 @@ pub(super) fn summarize(job: &mut ReadJob, range: Range, records_max: u32, detai
     // An answer that was cut would not match its digest.
     job.limit = AnswerLimit::Each(usize::MAX);
     job.summarized = Some(range.clone());
-    StoreOp::Summarize(Box::new(Summarize {
+    Summarize {
         class: site.class_of(range.bucket),
         range,
         records_max,
         detail,
         clears,
-    }))
+    }
 }
 
 impl LocalReplica {

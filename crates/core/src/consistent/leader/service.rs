@@ -29,7 +29,9 @@ use crate::consistent::raft_log::RaftLog;
 use crate::consistent::reads::read_index::ReadIndex;
 use crate::consistent::records;
 use crate::consistent::settings::TURN_STEPS;
+use crate::model::bucket::StorageClass;
 use crate::model::key::RecordKey;
+use crate::model::outline::Depth;
 use crate::model::storage::{CachedRecords, StoreError, StoreReply};
 use crate::protocol::consistent::{Answer, CallRequest};
 use crate::site::Site;
@@ -408,9 +410,14 @@ impl Service {
     /// Reads a record that the table lacks. It has no commit under way, so the store's copy is current.
     fn get(&self, name: &[u8], storage: Option<&mut (dyn CachedRecords + '_)>, site: &mut Site) -> State {
         let key = records::key_of(self.bucket, name);
-        match storage.and_then(|storage| storage.take(&key)) {
+        let depth = records::wanted_depth(&self.database);
+        let at_hand = storage.and_then(|storage| match depth {
+            Depth::Whole => storage.take(&key),
+            Depth::Outline => storage.outline_at_hand(&key, StorageClass::Disk),
+        });
+        match at_hand {
             Some(record) => State::Ready(Given::Record(record.as_deref().map(records::value_of))),
-            None => State::Getting(records::get(key.clone(), site), key),
+            None => State::Getting(records::get_to(depth, key.clone(), site), key),
         }
     }
 

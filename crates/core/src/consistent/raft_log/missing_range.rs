@@ -63,7 +63,7 @@ impl RaftLog {
     /// Marks one damaged record as all that this member lacks.
     pub(crate) fn set_missing_record(&mut self, key: &RecordKey, site: &mut Site) {
         self.missing = None;
-        self.add_missing_range(records::bounds_of(key), site);
+        self.add_missing_range(key.bounds(), site);
         self.holes.clear();
     }
 

@@ -157,7 +157,8 @@ impl StaleReader {
             match database.advance(given) {
                 Step::Get(name) => {
                     let key = records::key_of(raft_log.bucket(), &name);
-                    running.state = State::Getting(records::get(key.clone(), site), key);
+                    let token = records::get_to(records::wanted_depth(database), key.clone(), site);
+                    running.state = State::Getting(token, key);
                 }
                 Step::Scan(range) => {
                     self.steps_left = self.steps_left.saturating_sub(range.records_max as usize);

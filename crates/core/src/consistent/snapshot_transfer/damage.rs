@@ -64,7 +64,7 @@ pub(super) fn page_to_give(mut scan: ScanPage, pull: &Pull, raft_log: &RaftLog, 
         if raft_log.has_others() && !may_be_left_out {
             end = key.to_bytes();
             if end == pull.start {
-                return lacking_page(pull, records::bounds_of(key).1);
+                return lacking_page(pull, key.bounds().1);
             }
             break;
         }

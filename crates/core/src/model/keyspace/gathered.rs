@@ -25,7 +25,7 @@ use crate::model::read::ReadWant;
 use crate::model::storage::Range;
 
 /// Records of one read that only asks whether a key exists: the head and, in nearly every hash, a field that shows.
-const EXISTENCE_RECORDS_MAX: u32 = 8;
+pub(crate) const EXISTENCE_RECORDS_MAX: u32 = 8;
 
 /// A key's merged records, as far as they were asked for.
 #[derive(Clone, PartialEq, Debug, Default)]

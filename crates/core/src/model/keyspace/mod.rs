@@ -29,7 +29,9 @@ mod tests;
 pub use chain::Chain;
 pub(crate) use chain::{add_want, may_share};
 pub use gathered::Gathered;
-pub(crate) use gathered::{decides, needs_all_clocks, range_of_key, records_wanted, second_read, want_of};
+pub(crate) use gathered::{
+    EXISTENCE_RECORDS_MAX, decides, needs_all_clocks, range_of_key, records_wanted, second_read, want_of,
+};
 pub(crate) use head::{expiry_of, field_value, length_of};
 pub use listed::fields_cleared_at;
 pub use program::Program;

@@ -93,6 +93,7 @@ pub(super) fn unpack(forward: v1::Forward) -> Result<Command, WireError> {
     let options = forward.options.ok_or(WireError::Malformed)?;
     let options = Options {
         is_continued: false,
+        needs_no_value: false,
         leader_wait: LeaderWait::Usual,
         // These three options are not sent. Only calls to consistent buckets can be stale, and they are not forwarded
         // as commands.

@@ -246,6 +246,7 @@ impl Query {
             by_key: false,
             is_bulk: false,
             is_continued: false,
+            needs_no_value: false,
             leader_wait: LeaderWait::Usual,
             timeout_ms: self.timeout_ms,
         };

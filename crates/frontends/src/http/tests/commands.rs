@@ -71,6 +71,7 @@ fn deadlines_and_w_reach_the_core() {
             by_key: false,
             is_bulk: false,
             is_continued: false,
+            needs_no_value: false,
             leader_wait: LeaderWait::Usual,
             timeout_ms: Some(7),
         };

@@ -161,11 +161,9 @@ impl Gather {
                 let set = |(key, value)| scope.set(key, value, Ttl::BucketDefault);
                 batch(pairs().map(set).collect())
             }
-            Gathering::Delete | Gathering::Exists if scope.keeps_siblings => {
-                batch(words().map(|index| scope.get(word(index))).collect())
-            }
+            Gathering::Delete if scope.keeps_siblings => batch(words().map(|index| scope.get(word(index))).collect()),
             Gathering::Delete => batch(words().map(|index| scope.update(word(index), Update::Del)).collect()),
-            Gathering::Exists => batch(words().map(|index| scope.view(word(index), Want::Head)).collect()),
+            Gathering::Exists => batch(words().map(|index| scope.existence(word(index))).collect()),
             Gathering::GetFields | Gathering::FindMembers => {
                 scope.view(word(1), Want::Fields(words().map(word).collect()))
             }

@@ -10,7 +10,7 @@ use torc_core::base::id::BucketId;
 use torc_core::base::time::Wall;
 use torc_core::model::bucket::{Bucket, Conflict};
 use torc_core::model::command::{Command, Target};
-use torc_core::model::keyspace::{ExpiryChange, Update, Want};
+use torc_core::model::keyspace::{ExpiryChange, Update};
 use torc_core::model::seal::Seal;
 
 use crate::resp::access;
@@ -190,15 +190,6 @@ impl Call<'_> {
     /// NOBUCKET.
     pub(crate) fn update(&mut self, update: Update, answer: Answer) -> Result<CommandPlan, Refused> {
         let command = self.scope()?.update(self.args.bytes(1), update);
-        Ok(CommandPlan::Key(command, answer))
-    }
-
-    /// A read of the key at word 1: its type and expiry, and the fields that `want` names.
-    ///
-    /// # Errors
-    /// NOBUCKET.
-    pub(crate) fn view(&mut self, want: Want, answer: Answer) -> Result<CommandPlan, Refused> {
-        let command = self.scope()?.view(self.args.bytes(1), want);
         Ok(CommandPlan::Key(command, answer))
     }
 

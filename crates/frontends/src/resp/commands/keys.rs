@@ -35,13 +35,9 @@ pub(crate) fn kind(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     read_head(call, Answer::Kind)
 }
 
-/// Reads whether the key at word 1 exists and its type: from its record if the bucket keeps siblings, else from its
-/// head.
+/// Reads whether the key at word 1 exists, and its type.
 fn read_head(call: &mut Call<'_>, answer: Answer) -> Result<CommandPlan, Refused> {
-    if call.scope()?.keeps_siblings {
-        return call.get(|_| answer);
-    }
-    call.view(Want::Head, answer)
+    Ok(CommandPlan::Key(call.scope()?.existence(call.args.bytes(1)), answer))
 }
 
 /// `MEMORY USAGE key [SAMPLES count]`. It reads all fields.
@@ -132,5 +128,6 @@ pub(crate) fn pexpiretime(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
 }
 
 fn shown_as(call: &mut Call<'_>, in_ms: bool, is_absolute: bool) -> Result<CommandPlan, Refused> {
-    call.view(Want::Head, Answer::Ttl(TtlForm { in_ms, is_absolute }))
+    let command = call.scope()?.without_values().view(call.args.bytes(1), Want::Head);
+    Ok(CommandPlan::Key(command, Answer::Ttl(TtlForm { in_ms, is_absolute })))
 }

@@ -45,7 +45,8 @@ impl Connection {
     }
 
     /// Tells the node which keys a pipeline will name, so that it can prefetch them. Most commands have their key
-    /// first, and a wrong guess costs one look-up. The node itself prefetches for the `SET`s that it batches.
+    /// first, and a wrong guess costs one look-up. The node itself prefetches for the `SET`s that it batches. `TTL` and
+    /// its like get no prefetch here, since that would read their values.
     pub(super) fn look_ahead<'a>(&mut self, commands: impl Iterator<Item = Args<'a>>, host: &dyn Host) {
         if let Ok(bucket) = self.session.bucket(host.catalog())
             && bucket.mode == Mode::Available
@@ -54,6 +55,7 @@ impl Connection {
             let batches_sets = bucket.conflict.is_lww();
             let mut keys = commands
                 .filter(|args| args.len() > 1 && !(batches_sets && matches!(args.at(0), b"SET" | b"set")))
+                .filter(|args| !torc_redis::reads_no_value(args.at(0)))
                 .map(|args| args.at(1));
             host.look_ahead(bucket.id, &mut keys);
         }

@@ -31,6 +31,13 @@ impl Scope {
         target(self.bucket, key)
     }
 
+    /// This scope for reads that tell only whether a key exists, its type or its expiry.
+    #[must_use]
+    pub(crate) fn without_values(mut self) -> Self {
+        self.options.needs_no_value = true;
+        self
+    }
+
     /// Reads a key's record.
     pub fn get(&self, key: Bytes) -> Command {
         Command::Get(Get {
@@ -71,6 +78,14 @@ impl Scope {
             want,
             options: self.options,
         })
+    }
+
+    /// Reads whether a key exists and its type: from its record if the bucket keeps siblings, else from its head.
+    pub(crate) fn existence(&self, key: Bytes) -> Command {
+        if self.keeps_siblings {
+            return self.without_values().get(key);
+        }
+        self.without_values().view(key, Want::Head)
     }
 
     /// At most `count` keys of the bucket.

@@ -100,7 +100,7 @@ async fn expire(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
 
 async fn ttl(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let unit = TimeUnit::of_command(&words[0]);
-    Ok(match tx.head(&words[1]).await?.map(|head| head.expiry) {
+    Ok(match tx.head_front(&words[1]).await?.map(|head| head.expiry) {
         None => Reply::Integer(-2),
         Some(None) => Reply::Integer(-1),
         Some(Some(expiry)) => {

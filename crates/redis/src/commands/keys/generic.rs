@@ -44,15 +44,14 @@ async fn del(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
 async fn exists(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let mut count = 0;
     for key in &words[1..] {
-        count += usize::from(tx.head(key).await?.is_some());
+        count += usize::from(tx.head_front(key).await?.is_some());
     }
     Ok(Reply::count(count))
 }
 
 async fn kind(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
-    Ok(Reply::status(
-        tx.head(&words[1]).await?.map_or("none", |head| type_name(head.kind)),
-    ))
+    let head = tx.head_front(&words[1]).await?;
+    Ok(Reply::status(head.map_or("none", |head| type_name(head.kind))))
 }
 
 async fn revision(tx: &Tx, words: &[Bytes]) -> Result<Reply> {

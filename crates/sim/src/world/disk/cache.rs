@@ -6,13 +6,19 @@ use bytes::Bytes;
 use torc_core::model::bucket::StorageClass;
 use torc_core::model::causality::{Record, codec};
 use torc_core::model::key::RecordKey;
-use torc_core::model::storage::{CachedRecords, Direction, Kept, PageSize, Range, ScanPage, TableUsage};
+use torc_core::model::storage::{CachedRecords, Direction, Kept, PageSize, Range, ScanPage, StoreReply, TableUsage};
+use torc_core::model::summary::Summarize;
 
 use crate::world::disk::Disk;
+use crate::world::disk::reads::outline_of;
 
 impl CachedRecords for Disk {
     fn at_hand(&mut self, key: &RecordKey, class: StorageClass) -> Option<Option<&Arc<Record>>> {
         self.cached(key, class)
+    }
+
+    fn outline_at_hand(&mut self, key: &RecordKey, class: StorageClass) -> Option<Option<Arc<Record>>> {
+        Some(self.cached(key, class)?.map(outline_of))
     }
 
     /// As in the real store, only the records of memory buckets are kept decoded.
@@ -35,6 +41,17 @@ impl CachedRecords for Disk {
         self.cached(&head, class)?;
         self.scan(range, Direction::Forwards, class, size.records_max, size.bytes_max)
             .ok()
+    }
+
+    fn summary_at_hand(&mut self, ask: &Summarize) -> Option<ScanPage> {
+        let head = RecordKey::from_bytes(&ask.range.start)?;
+        if !self.has_cache || !ask.range.end.as_ref()?.starts_with(head.group()) {
+            return None;
+        }
+        match ask.reduce(self.read(&ask.scan())) {
+            StoreReply::Page(page) => Some(page),
+            _ => None,
+        }
     }
 
     fn lend_page(

@@ -2,11 +2,24 @@
 
 use std::sync::Arc;
 
+use torc_core::consistent::records;
 use torc_core::model::bucket::StorageClass;
+use torc_core::model::causality::{Record, codec};
 use torc_core::model::key::RecordKey;
 use torc_core::model::storage::{Corruption, Direction, Range, ScanPage, Scrubbed, StoreError, StoreOp, StoreReply};
+use torc_txn::limits::FRONT_BYTES;
 
 use crate::world::disk::Disk;
+
+/// The record of an outline. A simulated store takes every record for a long one.
+pub(super) fn outline_of(record: &Arc<Record>) -> Arc<Record> {
+    let value = records::value_of(record);
+    Arc::new(if **record == Record::plain(value.clone()) {
+        Record::plain(value.slice(..value.len().min(FRONT_BYTES)))
+    } else {
+        codec::read_without_values(&codec::encode(record)).expect("it was just encoded")
+    })
+}
 
 impl Disk {
     /// Answers a read.
@@ -22,6 +35,8 @@ impl Disk {
                 }
                 StoreReply::Record(self.records(*class).get(key).cloned())
             }
+            StoreOp::GetOutline(key) if self.is_unreadable(key) => StoreReply::Failed(StoreError::Damaged),
+            StoreOp::GetOutline(key) => StoreReply::Record(self.records(StorageClass::Disk).get(key).map(outline_of)),
             StoreOp::Scan {
                 range,
                 direction,

@@ -11,11 +11,12 @@ use torc_core::base::id::BucketId;
 use torc_core::base::random::Random;
 use torc_core::model::causality::{Record, codec};
 use torc_core::model::key::RecordKey;
+use torc_core::model::outline::Depth;
 use torc_core::model::storage::{Direction, StoreError};
 
 use super::{CACHE_BYTES, new};
 use crate::disk::page_cache::Wait;
-use crate::tables::entries::{Depth, Stored};
+use crate::tables::entries::Stored;
 use crate::tables::trees::Tables;
 use crate::values::file_name::FileName;
 use crate::values::frame::Frame;

@@ -1,10 +1,26 @@
 //! Prefetches the records that the running job and the queued ones will probably read. Only speed depends on it.
 
+use crate::consistent::leader::queued_call::QueuedCall;
 use crate::consistent::leader::service::{LOOK_AHEAD, Running, Service, State};
 use crate::consistent::records;
 use crate::model::key::RecordKey;
+use crate::model::outline::Depth;
 use crate::model::storage::CachedRecords;
 use crate::site::Site;
+
+/// Records that the table lacks, by how much their jobs need of long ones.
+struct Lacking {
+    whole: Vec<RecordKey>,
+    outlines: Vec<RecordKey>,
+}
+
+fn tell(storage: &dyn CachedRecords, depth: Depth, keys: &[RecordKey]) {
+    match depth {
+        _ if keys.is_empty() => {}
+        Depth::Whole => storage.look_ahead(keys),
+        Depth::Outline => storage.look_ahead_to_outlines(keys),
+    }
+}
 
 impl Service {
     /// Tells the store, once for each job, of the records that it and the next jobs will probably read.
@@ -13,8 +29,8 @@ impl Service {
             return;
         };
         running.has_told = true;
-        if !running.ahead.is_empty() {
-            storage.look_ahead(&running.ahead);
+        if let Some(running) = self.running.as_ref().filter(|running| !running.ahead.is_empty()) {
+            tell(storage, self.depth_of(running.queued.as_ref()), &running.ahead);
         }
         if self
             .queue
@@ -22,24 +38,37 @@ impl Service {
             .next()
             .is_some_and(|next| next.0 > self.prefetched)
         {
-            let keys;
-            (keys, self.prefetched) = self.first_keys_after(self.prefetched);
-            if !keys.is_empty() {
-                storage.look_ahead(&keys);
-            }
+            let lacking;
+            (lacking, self.prefetched) = self.first_keys_after(self.prefetched);
+            tell(storage, Depth::Whole, &lacking.whole);
+            tell(storage, Depth::Outline, &lacking.outlines);
+        }
+    }
+
+    fn depth_of(&self, queued: Option<&QueuedCall>) -> Depth {
+        match queued {
+            Some(queued) if self.database.reads_only_fronts(&queued.job) => Depth::Outline,
+            Some(_) | None => Depth::Whole,
         }
     }
 
     /// Prefetches the first records of the queued jobs whose arrival numbers are above `before`. Returns those that the
     /// table lacks, and the last of the numbers.
-    fn first_keys_after(&self, before: u64) -> (Vec<RecordKey>, u64) {
-        let mut keys = Vec::new();
+    fn first_keys_after(&self, before: u64) -> (Lacking, u64) {
+        let mut whole = Vec::new();
+        let mut outlines = Vec::new();
         let mut last = before;
         for (arrival, job) in self.queue.upcoming().take(LOOK_AHEAD).filter(|next| next.0 > before) {
-            keys.extend(job.first_key());
+            if self.database.reads_only_fronts(job) {
+                outlines.extend(job.first_key());
+            } else {
+                whole.extend(job.first_key());
+            }
             last = arrival;
         }
-        (self.prefetch_heads(&keys), last)
+        let whole = self.prefetch_heads(&whole);
+        let outlines = self.prefetch_heads(&outlines);
+        (Lacking { whole, outlines }, last)
     }
 
     /// Brings the heads of these keys into the processor's cache, and returns those that the table lacks.
@@ -64,12 +93,20 @@ impl Service {
         } else if let Some(at) = ahead.iter().position(|key| key == awaited) {
             keys.extend(ahead.drain(..ahead.len().min(at + 1 + LOOK_AHEAD)).skip(at + 1));
         }
-        let first_keys;
-        (first_keys, self.looked_ahead) = self.first_keys_after(self.looked_ahead);
-        for key in keys.into_iter().chain(first_keys) {
+        if let Some(running) = self.running.as_ref().filter(|_running| !keys.is_empty()) {
+            self.load(self.depth_of(running.queued.as_ref()), keys, site);
+        }
+        let lacking;
+        (lacking, self.looked_ahead) = self.first_keys_after(self.looked_ahead);
+        self.load(Depth::Whole, lacking.whole, site);
+        self.load(Depth::Outline, lacking.outlines, site);
+    }
+
+    fn load(&self, depth: Depth, keys: Vec<RecordKey>, site: &mut Site) {
+        for key in keys {
             // The store must not be asked for a record with a commit under way.
             if !self.database.table().has(&records::name_of(&key)) {
-                records::get(key, site);
+                records::get_to(depth, key, site);
             }
         }
     }

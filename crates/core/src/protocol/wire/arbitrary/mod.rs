@@ -81,6 +81,7 @@ fn options() -> impl Strategy<Value = Options> {
         by_key: false,
         is_bulk: false,
         is_continued: false,
+        needs_no_value: false,
         leader_wait: LeaderWait::Usual,
         timeout_ms,
     })
