@@ -62,11 +62,17 @@ impl BlobLinks {
     /// Reads the links of the tables that are new, and forgets those of the tables that are gone.
     pub(crate) fn follow(&self, snapshot: &Arc<TreeSnapshot>) {
         let mut tables = lock(&self.tables);
-        let mut before = std::mem::take(&mut *tables);
+        tables.retain(|id, _links| snapshot.has_table(*id));
         for table in snapshot.tables() {
-            let links = before.remove(&table.id()).or_else(|| Links::listed_in(table));
-            tables.extend(links.map(|links| (table.id(), links)));
+            if !tables.contains_key(&table.id()) {
+                tables.extend(Links::listed_in(table).map(|links| (table.id(), links)));
+            }
         }
+        self.follow_unchanged(snapshot);
+    }
+
+    /// Like [`Self::follow`], for a snapshot that has the tables of the last.
+    pub(crate) fn follow_unchanged(&self, snapshot: &Arc<TreeSnapshot>) {
         *lock(&self.snapshot) = Arc::downgrade(snapshot);
     }
 

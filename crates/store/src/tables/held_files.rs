@@ -48,14 +48,15 @@ pub(super) fn spare_files() -> usize {
     SPARE_FILES_MAX.min(limit.saturating_sub(CLIENT_FILES.load(Relaxed)).saturating_sub(1_024) / 8)
 }
 
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum FileId {
-    Table(u64),
     Values(u64),
+    Table(u64),
 }
 
 struct HeldFile {
     id: FileId,
+    path: PathBuf,
     /// The file's length when it was first seen.
     bytes: Option<u64>,
     handle: Option<Arc<File>>,
@@ -72,7 +73,7 @@ pub(super) enum Job {
 
 #[derive(Default)]
 pub(super) struct HeldFiles {
-    files: BTreeMap<PathBuf, HeldFile>,
+    files: BTreeMap<FileId, HeldFile>,
     /// The files that a manifest is about to name.
     new: BTreeMap<Job, BTreeMap<PathBuf, Arc<File>>>,
     handles_max: usize,
@@ -109,12 +110,14 @@ impl HeldFiles {
     /// table is gone already, the merge fails when it opens that.
     pub(crate) fn hold_merged(&mut self, dir: &Path) -> io::Result<()> {
         let mut paths = Vec::new();
-        for folder in FOLDERS.map(|folder| dir.join(folder)) {
+        for (folder, id_of) in FOLDERS.into_iter().zip([FileId::Table, FileId::Values]) {
+            let folder = dir.join(folder);
             let mut numbers = numbers_in(&folder)?;
+            numbers.retain(|number| !self.files.contains_key(&id_of(*number)));
             numbers.sort_unstable();
             paths.extend(numbers.iter().rev().map(|number| folder.join(number.to_string())));
         }
-        paths.retain(|path| !self.files.contains_key(path) && path.is_file());
+        paths.retain(|path| path.is_file());
         // Replaced files and those of a flush are among them, and may go at any time.
         let opened = paths.into_iter().filter_map(|path| {
             let handle = File::open(&path).ok()?;
@@ -145,30 +148,33 @@ impl HeldFiles {
         if self.version_id.replace(snapshot.version_id) == Some(snapshot.version_id) {
             return;
         }
-        let tables = (snapshot.tables()).map(|table| (table.path.to_path_buf(), FileId::Table(table.id())));
-        let values = (snapshot.blob_files.iter()).map(|file| (file.path().to_path_buf(), FileId::Values(file.id())));
-        let mut before = std::mem::take(&mut self.files);
+        self.files.retain(|id, _file| match *id {
+            FileId::Table(id) => snapshot.has_table(id),
+            FileId::Values(id) => snapshot.has_blob_file(id),
+        });
+        let tables = (snapshot.tables()).map(|table| (table.path.as_path(), FileId::Table(table.id())));
+        let values = (snapshot.blob_files.iter()).map(|file| (file.path(), FileId::Values(file.id())));
         for (path, id) in tables.chain(values) {
-            let known = before.remove(&path);
-            let handle = self.new.values().find_map(|new| new.get(&path)).cloned();
-            let file = known.unwrap_or_else(|| HeldFile::new(&path, id, handle.or_else(|| id.cached(&snapshot.tree))));
-            self.files.insert(path, file);
+            self.files.entry(id).or_insert_with(|| {
+                let handle = self.new.values().find_map(|new| new.get(path)).cloned();
+                HeldFile::new(path, id, handle.or_else(|| id.cached(&snapshot.tree)))
+            });
         }
         let spare_handles = self.spare_handles();
-        let closed = self.files.iter_mut().filter(|(_, file)| file.handle.is_none());
-        for (path, file) in closed.take(spare_handles) {
-            let handle = self.new.values().find_map(|new| new.get(path)).cloned();
-            let handle = handle.or_else(|| File::open(path).ok().map(Arc::new));
+        let closed = self.files.values_mut().filter(|file| file.handle.is_none());
+        for file in closed.take(spare_handles) {
+            let handle = self.new.values().find_map(|new| new.get(&file.path)).cloned();
+            let handle = handle.or_else(|| File::open(&file.path).ok().map(Arc::new));
             file.handle = handle.or_else(|| file.id.cached(&snapshot.tree));
         }
     }
 
     /// The files that are not in their places. Those that can't be saved get the prospect `otherwise`.
     pub(crate) fn missing(&self, tree: &AnyTree, otherwise: Prospect) -> Vec<Missing> {
-        let missing = self.files.iter().filter(|(path, file)| file.is_missing(path));
-        let missing = missing.map(|(path, file)| Missing {
-            path: path.clone(),
-            prospect: if file.whole(tree).is_some() || file.has_length(path) {
+        let missing = self.files.values().filter(|file| file.is_missing());
+        let missing = missing.map(|file| Missing {
+            path: file.path.clone(),
+            prospect: if file.whole(tree).is_some() || file.has_length() {
                 Prospect::Savable
             } else {
                 otherwise
@@ -178,17 +184,17 @@ impl HeldFiles {
     }
 
     pub(crate) fn contains(&self, path: &Path) -> bool {
-        self.files.contains_key(path)
+        self.files.values().any(|file| file.path == path)
     }
 
     /// The files whose time of modification has changed since the last call.
     pub(crate) fn take_changed(&mut self) -> Vec<PathBuf> {
         let mut changed = Vec::new();
-        for (path, file) in &mut self.files {
-            if let Ok(modified_at) = path.metadata().and_then(|found| found.modified())
+        for file in self.files.values_mut() {
+            if let Ok(modified_at) = file.path.metadata().and_then(|found| found.modified())
                 && file.modified_at.replace(modified_at) != Some(modified_at)
             {
-                changed.push(path.clone());
+                changed.push(file.path.clone());
             }
         }
         changed
@@ -198,9 +204,9 @@ impl HeldFiles {
     /// enough.
     pub(crate) fn save(&mut self, tree: &AnyTree) -> io::Result<()> {
         let mut saved = Ok(());
-        for (path, file) in &mut self.files {
-            if file.is_missing(path) {
-                saved = saved.and(file.save(path, tree));
+        for file in self.files.values_mut() {
+            if file.is_missing() {
+                saved = saved.and(file.save(tree));
             }
         }
         saved
@@ -212,6 +218,7 @@ impl HeldFile {
         let found = handle.as_deref().map_or_else(|| path.metadata(), File::metadata).ok();
         Self {
             id,
+            path: path.to_owned(),
             modified_at: found.as_ref().and_then(|found| found.modified().ok()),
             bytes: found.map(|found| found.len()),
             // The handle of a file that is deleted already is its only copy, so it stays even beyond the bound.
@@ -219,14 +226,14 @@ impl HeldFile {
         }
     }
 
-    fn has_length(&self, path: &Path) -> bool {
-        path.metadata().is_ok_and(|found| Some(found.len()) == self.bytes)
+    fn has_length(&self) -> bool {
+        self.path.metadata().is_ok_and(|found| Some(found.len()) == self.bytes)
     }
 
-    fn is_missing(&self, path: &Path) -> bool {
-        match path.metadata() {
+    fn is_missing(&self) -> bool {
+        match self.path.metadata() {
             Ok(found) if self.bytes.is_some_and(|bytes| bytes != found.len()) => true,
-            Ok(_) => self.handle.as_ref().is_some_and(|own| is_displaced(own, path)),
+            Ok(_) => self.handle.as_ref().is_some_and(|own| is_displaced(own, &self.path)),
             Err(error) => is_absent(&error),
         }
     }
@@ -237,10 +244,10 @@ impl HeldFile {
         (handle.metadata().ok()?.len() >= self.bytes?).then_some(handle)
     }
 
-    fn save(&mut self, path: &Path, tree: &AnyTree) -> io::Result<()> {
+    fn save(&mut self, tree: &AnyTree) -> io::Result<()> {
+        let path = &self.path;
         // An operator's copy takes the place of the original if it is intact, or all that is left.
-        if self.has_length(path) && (self.whole(tree).is_none() || self.id.sum(tree) == Some(checksums::of_file(path)?))
-        {
+        if self.has_length() && (self.whole(tree).is_none() || self.id.sum(tree) == Some(checksums::of_file(path)?)) {
             let copy = File::open(path)?;
             copy.sync_all()?;
             sync_parent(path)?;

@@ -4,7 +4,6 @@
 //!
 //! A *name* is a storage key. A *separated* value is a long one, to which its table only points.
 
-use std::collections::BTreeMap;
 use std::io;
 use std::ops::Bound::{self, Excluded, Included, Unbounded};
 use std::ops::RangeBounds;
@@ -15,7 +14,8 @@ use itertools::Itertools;
 use lsm_tree::merge::Merger;
 use lsm_tree::mvcc_stream::MvccStream;
 use lsm_tree::table::filter::standard_bloom::Builder;
-use lsm_tree::{AbstractTree, AnyTree, BlobFile, BoxedIterator, InternalValue, Slice, Table, ValueType};
+use lsm_tree::{AbstractTree, AnyTree, BlobFile, BoxedIterator, InternalValue, Slice, Table, TableId, ValueType};
+use torc_core::base::map::FastMap;
 use torc_core::model::outline::{Depth, Outline};
 use torc_core::model::storage::Direction;
 
@@ -35,12 +35,15 @@ pub(super) type Run = Arc<[Arc<TableReader>]>;
 /// A range of names.
 type NameBounds = (Bound<Slice>, Bound<Slice>);
 
+#[derive(Clone)]
 pub(super) struct TreeSnapshot {
     pub tree: AnyTree,
     /// The id of the `lsm-tree` version from which this snapshot was taken.
     pub version_id: u64,
     /// The runs of all levels, the newest first.
     pub runs: Vec<Run>,
+    /// The ids of their tables, sorted.
+    table_ids: Arc<[TableId]>,
     /// The number of runs in level 0, which no merge has taken yet.
     pub unmerged: usize,
     /// Filters and indexes that stay in memory, in bytes.
@@ -69,7 +72,7 @@ impl TreeSnapshot {
     ) -> Arc<Self> {
         let before = before.filter(|before| before.tree.id() == tree.id());
         let known = before.iter().flat_map(|before| &before.runs).flat_map(|run| run.iter());
-        let known = BTreeMap::from_iter(known.map(|reader| (reader.id(), reader)));
+        let known = FastMap::from_iter(known.map(|reader| (reader.id(), reader)));
         let mut filter_bytes = 0;
         let mut reader = |table: &Table| {
             filter_bytes += ResidentFilter::bytes_of(table);
@@ -89,6 +92,7 @@ impl TreeSnapshot {
         Arc::new(Self {
             version_id: version.id(),
             unmerged: version.l0().run_count(),
+            table_ids: readers.clone().map(|reader| reader.id()).sorted_unstable().collect(),
             pinned_bytes: readers.clone().map(|reader| reader.pinned_bytes()).sum(),
             kept_filter_bytes: readers.map(|reader| reader.kept_filter_bytes()).sum(),
             blobs: Arc::new(BlobFiles::new(&tree, &blob_files, errors)),
@@ -98,6 +102,19 @@ impl TreeSnapshot {
             runs,
             tree,
         })
+    }
+
+    /// The same tables with other value files.
+    pub(crate) fn with_values(&self, values: ValueSet) -> Arc<Self> {
+        Arc::new(Self { values, ..self.clone() })
+    }
+
+    pub(crate) fn has_table(&self, id: TableId) -> bool {
+        self.table_ids.binary_search(&id).is_ok()
+    }
+
+    pub(crate) fn has_blob_file(&self, id: u64) -> bool {
+        self.blob_files.binary_search_by_key(&id, BlobFile::id).is_ok()
     }
 
     pub(crate) fn tables(&self) -> impl Iterator<Item = &Table> {

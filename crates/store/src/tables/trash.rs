@@ -2,7 +2,6 @@
 //! deletes such a file (the *original*) once its last reader has ended. A hard link in the trash keeps its blocks until
 //! the thread that merges frees them. Where no link can be made, the file goes at once.
 
-use std::collections::BTreeSet;
 use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -18,13 +17,21 @@ pub(super) fn add_replaced(dir: &Path, before: &TreeSnapshot, now: &TreeSnapshot
     if before.version_id == now.version_id {
         return;
     }
-    for ((folder, before), now) in FOLDERS.iter().zip(numbers_of(before)).zip(numbers_of(now)) {
-        for &number in before.difference(&now) {
-            let (original, link) = paths(dir, folder, number);
-            if original.metadata().is_ok_and(|metadata| metadata.len() > PIECE_BYTES) {
-                let _ = std::fs::create_dir_all(dir.join(TRASH).join(folder));
-                let _ = std::fs::hard_link(original, link);
-            }
+    let [tables, blobs] = FOLDERS;
+    let gone_tables = before.tables().map(|table| table.id()).filter(|id| !now.has_table(*id));
+    let gone_blobs = before
+        .blob_files
+        .iter()
+        .map(|file| file.id())
+        .filter(|id| !now.has_blob_file(*id));
+    for (folder, number) in gone_tables
+        .map(|id| (tables, id))
+        .chain(gone_blobs.map(|id| (blobs, id)))
+    {
+        let (original, link) = paths(dir, folder, number);
+        if original.metadata().is_ok_and(|metadata| metadata.len() > PIECE_BYTES) {
+            let _ = std::fs::create_dir_all(dir.join(TRASH).join(folder));
+            let _ = std::fs::hard_link(original, link);
         }
     }
 }
@@ -64,13 +71,6 @@ fn linked(dir: &Path) -> impl Iterator<Item = (PathBuf, PathBuf)> {
         let numbers = numbers_in(&dir.join(TRASH).join(folder)).unwrap_or_default();
         numbers.into_iter().map(move |number| paths(dir, folder, number))
     })
-}
-
-/// The numbers of a snapshot's files, for each of [`FOLDERS`].
-fn numbers_of(current: &TreeSnapshot) -> [BTreeSet<u64>; 2] {
-    let tables = current.tables().map(|table| table.id());
-    let blobs = current.blob_files.iter().map(|blobs| blobs.id());
-    [tables.collect(), blobs.collect()]
 }
 
 /// The path of a file, and that of its link in the trash.

@@ -250,6 +250,10 @@ impl Tree {
         lock(&self.held).follow(&now);
         self.control.is_behind.store(now.unmerged >= RUNS_MAX, Relaxed);
         self.control.must_hurry.store(now.unmerged > RESTING_RUNS_MAX, Relaxed);
+        self.publish(now, alone);
+    }
+
+    fn publish(&self, now: Arc<TreeSnapshot>, alone: MutexGuard<'_, ()>) {
         let before = std::mem::replace(&mut *self.current.write().unwrap_or_else(PoisonError::into_inner), now);
         self.changes.fetch_add(1, Release);
         trash::add_replaced(&self.dir, &before, &self.read());
@@ -262,8 +266,11 @@ impl Tree {
     /// Gives readers the value files that are in force now.
     pub(crate) fn publish_values(&self) {
         let _no_reopening = self.prevent_reopening();
-        let tree = self.read().tree.clone();
-        self.changed(tree);
+        let alone = lock(&self.publishing);
+        let values = self.values.as_deref().map(ValueFolder::files);
+        let now = self.read().with_values(values.unwrap_or_default());
+        self.links.follow_unchanged(&now);
+        self.publish(now, alone);
     }
 
     /// False while a failed change leaves open which tables a start would find, or nothing may be written.

@@ -32,7 +32,10 @@ fn dead_values_go_without_a_change_of_any_table() {
         .expect("flushed");
     let tables_before = Vec::from_iter(tables.files().into_keys());
     let old = paths(&tables);
+    let newest_run = || tables.records.read().runs[0].as_ptr();
+    let run_before = newest_run();
     assert_eq!(clean(&tables, Urgency::WhileWriting), 1);
+    assert_eq!(newest_run(), run_before, "the tables were listed again");
     assert_eq!(tables.values.files().bytes() / 4_230, 450);
     assert_eq!(Vec::from_iter(tables.files().into_keys()), tables_before);
     assert!(!old[0].exists() && tables.unfinished_bytes() == 0);

@@ -1,10 +1,10 @@
 //! The tables in the shape of a terabyte: all sizes are divided by 1,024, so a gigabyte has its levels and its number
-//! of files. Upkeep runs to its end after each flush, so the figures are counts and depend on no machine.
+//! of files. Upkeep runs to its end after each flush, so the figures that tests check are counts.
 
-use std::collections::BTreeSet;
 use std::sync::atomic::Ordering::Relaxed;
 
 use bytes::Bytes;
+use lsm_tree::AbstractTree;
 use tempfile::TempDir;
 use torc_core::base::random::Random;
 
@@ -14,14 +14,16 @@ use crate::tables::trees::Tables;
 use crate::values::choice::Urgency;
 
 const SCALE: u64 = 1_024;
-/// The long values of a flush: as much on disk as 32 MiB at full scale.
-const FLUSHED_VALUES: usize = 8;
+/// The long values of a flush at full scale: 32 MiB on disk.
+const FLUSHED_VALUES: u64 = 8_192;
 
 /// Counts what upkeep writes to tables.
 struct Scaled {
     _dir: TempDir,
     tables: Tables,
-    known: BTreeSet<u64>,
+    scale: u64,
+    /// The ids of the tables that were counted are below this.
+    next_table: u64,
     merged_bytes: u64,
 }
 
@@ -35,19 +37,31 @@ struct Costs {
     table_bytes_per_overwrite: u64,
 }
 
+/// The CPU time of this process so far; 0 without Linux's `/proc`.
+fn cpu_ms() -> u64 {
+    let stat = std::fs::read_to_string("/proc/self/stat").unwrap_or_default();
+    let ticks = stat.rsplit(')').next().unwrap_or_default().split(' ').skip(12).take(2);
+    10 * ticks.filter_map(|ticks| ticks.parse::<u64>().ok()).sum::<u64>()
+}
+
 fn scattered(number: u64) -> u64 {
     number.wrapping_mul(0x9e37_79b9_7f4a_7c15)
 }
 
 impl Scaled {
     fn new() -> Self {
+        Self::by(SCALE)
+    }
+
+    fn by(scale: u64) -> Self {
         let (_dir, mut tables) = new(&[]);
-        tables.records.table_sizes.usual_bytes /= SCALE;
-        tables.values.file_bytes.update(Relaxed, Relaxed, |bytes| bytes / SCALE);
+        tables.records.table_sizes.usual_bytes /= scale;
+        tables.values.file_bytes.update(Relaxed, Relaxed, |bytes| bytes / scale);
         Self {
             _dir,
             tables,
-            known: BTreeSet::new(),
+            scale,
+            next_table: 0,
             merged_bytes: 0,
         }
     }
@@ -67,16 +81,18 @@ impl Scaled {
 
     fn new_table_bytes(&mut self) -> u64 {
         let current = self.tables.records.read();
-        let new = current.tables().filter(|table| self.known.insert(table.id()));
+        let first = std::mem::replace(&mut self.next_table, current.tree.next_table_id());
+        let new = current.tables().filter(|table| table.id() >= first);
         new.map(|table| table.metadata.file_size).sum()
     }
 
     /// Loads so many megabytes of long values, and overwrites random ones until as many are written `rounds` times.
     fn overwrite(mut self, megabytes: u64, rounds: u64) -> Costs {
         let count = megabytes * 1_000_000 / 4_230;
+        let flushed = FLUSHED_VALUES / self.scale;
         let mut versions = vec![0; count as usize];
         let item = |number: u64, version: u64| (name(scattered(number)), stored(number, version));
-        for numbers in Vec::from_iter(0..count).chunks(FLUSHED_VALUES) {
+        for numbers in Vec::from_iter(0..count).chunks(flushed as usize) {
             self.flush(numbers.iter().map(|number| item(*number, 0)));
         }
         let live_bytes = self.tables.disk_bytes();
@@ -85,8 +101,10 @@ impl Scaled {
         let mut read_bytes = 0;
         let mut freed_bytes = 0;
         self.merged_bytes = 0;
-        for _ in 0..rounds * count / FLUSHED_VALUES as u64 {
-            let numbers = [(); FLUSHED_VALUES].map(|()| random.next_u64() % count);
+        let flushes = rounds * count / flushed;
+        let cpu_ms_before = cpu_ms();
+        for _ in 0..flushes {
+            let numbers = Vec::from_iter((0..flushed).map(|_| random.next_u64() % count));
             numbers.iter().for_each(|number| versions[*number as usize] += 1);
             self.flush(
                 numbers
@@ -101,6 +119,8 @@ impl Scaled {
             }
             self.tables.values.delete_retired(|| false).expect("deleted");
         }
+        let cpu_ms_per_flush = (cpu_ms() - cpu_ms_before) as f64 / flushes as f64;
+        println!("{cpu_ms_per_flush:.1} ms of CPU time for a flush and its upkeep");
         for (number, version) in (0..).zip(versions) {
             assert!(read(&self.tables, scattered(number)) == Ok(Some(stored(number, version))));
         }
@@ -127,8 +147,8 @@ impl Scaled {
     }
 }
 
-fn with_value_files() -> Scaled {
-    let scaled = Scaled::new();
+fn with_value_files(scale: u64) -> Scaled {
+    let scaled = Scaled::by(scale);
     scaled.tables.use_value_files();
     scaled
 }
@@ -136,7 +156,7 @@ fn with_value_files() -> Scaled {
 #[test]
 #[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
 fn under_overwrites_a_thousand_value_files_stay_within_half_more_than_their_live_size() {
-    let costs = with_value_files().overwrite(32, 2);
+    let costs = with_value_files(SCALE).overwrite(32, 2);
     assert!((1_000..2_500).contains(&costs.files), "{costs:?}");
     assert!(costs.peak_per_live < 1.5 && costs.read_per_freed < 10.0, "{costs:?}");
     assert!(costs.table_bytes_per_overwrite < 4_230, "{costs:?}");
@@ -156,7 +176,13 @@ fn megabytes() -> u64 {
 #[test]
 #[ignore = "no test: a measurement; MEGABYTES sets its size"]
 fn costs_of_long_values() {
-    println!("{:.2?}", with_value_files().overwrite(megabytes(), 1));
+    println!("{:.2?}", with_value_files(SCALE).overwrite(megabytes(), 1));
+}
+
+#[test]
+#[ignore = "no test: a measurement; MEGABYTES sets its size"]
+fn costs_of_long_values_at_full_scale() {
+    println!("{:.2?}", with_value_files(1).overwrite(megabytes(), 1));
 }
 
 #[test]
