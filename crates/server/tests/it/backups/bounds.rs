@@ -126,27 +126,28 @@ fn a_record_that_no_replica_can_read_makes_the_backup_partial() {
     }
 }
 
-/// Flips a bit in each copy of `value` in the tables of a stopped node.
+/// Flips a bit in each copy of `value` in the value files of a stopped node.
 fn damage(node: &Node, value: &[u8]) {
     let part = &value[1_000..1_032];
     let mut copies = 0;
-    for table in files_with(&node.dir, "/records/tables/") {
-        let mut bytes = std::fs::read(&table).expect("a file");
+    for file in files_with(&node.dir, "/records/long-values/") {
+        let mut bytes = std::fs::read(&file).expect("a file");
         while let Some(at) = bytes.windows(part.len()).position(|window| window == part) {
             bytes[at] ^= 4;
             copies += 1;
         }
-        std::fs::write(table, bytes).expect("our file");
+        std::fs::write(file, bytes).expect("our file");
     }
-    assert!(copies > 0, "the tables of {} lack the value", node.name);
+    assert!(copies > 0, "the value files of {} lack the value", node.name);
 }
 
+/// The values are long, so the damage is that of one record. A corrupt block's keys would read as absent after seconds.
 #[test]
 #[ignore = "slow: cargo xtask ci slow-tests"]
 fn a_record_that_none_of_three_replicas_can_read_makes_the_backup_partial() {
     let value_of = |number: u64| {
         let mut random = torc_core::base::random::Random::new(number);
-        Vec::from_iter((0..250).flat_map(|_| random.next_u64().to_le_bytes()))
+        Vec::from_iter((0..600).flat_map(|_| random.next_u64().to_le_bytes()))
     };
     for (bucket, other, query) in [("redis", "strong", "?w=all"), ("strong", "redis", "")] {
         let target = Target::new();
