@@ -533,6 +533,11 @@ pub trait CachedRecords {
             .map(Option::<&Arc<Record>>::cloned)
     }
 
+    /// Like [`Self::take`], but a long record may come as that of its outline.
+    fn take_outline(&mut self, key: &RecordKey) -> Option<Option<Arc<Record>>> {
+        self.outline_at_hand(key, StorageClass::Disk)
+    }
+
     /// The caller caches this record itself, so the store need not.
     fn forget(&mut self, _key: &RecordKey) {}
 

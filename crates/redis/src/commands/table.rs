@@ -64,15 +64,11 @@ pub fn wait_of(words: &[Bytes]) -> Option<u64> {
 /// True for the commands that tell only whether keys exist, their type or their expiry.
 #[inline]
 pub fn reads_no_value(name: &[u8]) -> bool {
-    let names = [
-        "ttl",
-        "pttl",
-        "type",
-        "touch",
-        "exists",
-        "expiretime",
-        "pexpiretime",
-        "torc.watch",
-    ];
-    names.iter().any(|known| name.eq_ignore_ascii_case(known.as_bytes()))
+    let is = |known: &str| name.eq_ignore_ascii_case(known.as_bytes());
+    match name.first().map(u8::to_ascii_lowercase) {
+        Some(b'e') => is("exists") || is("expiretime"),
+        Some(b'p') => is("pttl") || is("pexpiretime"),
+        Some(b't') => is("ttl") || is("type") || is("touch") || is("torc.watch"),
+        _ => false,
+    }
 }

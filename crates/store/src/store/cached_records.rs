@@ -45,6 +45,20 @@ impl Store {
     }
 
     #[inline]
+    fn take_to(&mut self, depth: Depth, key: &RecordKey) -> Option<Option<Arc<Record>>> {
+        if self.shared.is_out_of_service() || self.loads.is_under_way(key) {
+            return None;
+        }
+        if let Some(entry) = self.cache.take(key) {
+            self.cache_hits += 1;
+            return Some(entry);
+        }
+        let record = self.inline.load(&self.shared, key, depth)?.record;
+        self.cache_misses += 1;
+        Some(record)
+    }
+
+    #[inline]
     fn look_ahead_to(&self, depth: Depth, keys: &[RecordKey]) {
         self.cache.look_ahead(keys);
         let uncached = keys.iter().filter(|key| !self.cache.has(key));
@@ -148,16 +162,11 @@ impl AtHand for Store {
     }
 
     fn take(&mut self, key: &RecordKey) -> Option<Option<Arc<Record>>> {
-        if self.shared.is_out_of_service() || self.loads.is_under_way(key) {
-            return None;
-        }
-        if let Some(entry) = self.cache.take(key) {
-            self.cache_hits += 1;
-            return Some(entry);
-        }
-        let record = self.inline.load(&self.shared, key, Depth::Whole)?.record;
-        self.cache_misses += 1;
-        Some(record)
+        self.take_to(Depth::Whole, key)
+    }
+
+    fn take_outline(&mut self, key: &RecordKey) -> Option<Option<Arc<Record>>> {
+        self.take_to(Depth::Outline, key)
     }
 
     fn forget(&mut self, key: &RecordKey) {

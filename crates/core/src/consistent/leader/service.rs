@@ -29,7 +29,6 @@ use crate::consistent::raft_log::RaftLog;
 use crate::consistent::reads::read_index::ReadIndex;
 use crate::consistent::records;
 use crate::consistent::settings::TURN_STEPS;
-use crate::model::bucket::StorageClass;
 use crate::model::key::RecordKey;
 use crate::model::outline::Depth;
 use crate::model::storage::{CachedRecords, StoreError, StoreReply};
@@ -413,7 +412,7 @@ impl Service {
         let depth = records::wanted_depth(&self.database);
         let at_hand = storage.and_then(|storage| match depth {
             Depth::Whole => storage.take(&key),
-            Depth::Outline => storage.outline_at_hand(&key, StorageClass::Disk),
+            Depth::Outline => storage.take_outline(&key),
         });
         match at_hand {
             Some(record) => State::Ready(Given::Record(record.as_deref().map(records::value_of))),
