@@ -48,7 +48,7 @@ impl Default for ReadAhead {
 
 impl ReadAhead {
     /// Looks the keys up, on the helper's thread. A look-up that would wait for the disk gives no result, but starts
-    /// the read of its block. Nor does one that finds an outline.
+    /// the read of its block. An outline is no result either, since a later get may take what is found here.
     pub(crate) fn look_up(&self, keys: &[RecordKey], depth: Depth, tables: &Tables) {
         for key in keys.iter().rev().filter(|key| self.claim(key)) {
             let changes = tables.changes();
