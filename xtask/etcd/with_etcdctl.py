@@ -70,6 +70,8 @@ leases, renewers = [], []
 for _ in range(30):
     leases.append(etcdctl("lease grant 10")[1])
     renewers.append(begin("renewals", f"lease keep-alive {leases[-1]}"))
+# etcdctl gives up after 3 s without a first answer, which is sooner than a node can tell that it is cut off.
+eventually("each lease has been renewed", lambda: set(leases) <= set(said("renewals")))
 inject(alone, {"cut": [f"n{index + 1}" for index in range(3) if index != alone]})
 time.sleep(25)
 inject(alone, {})

@@ -1,6 +1,7 @@
 """Patroni runs two PostgreSQL servers. It keeps its primary while Torc's nodes are killed in turn, and fails over when
 that is killed. It speaks only to the JSON gateway."""
 
+import ctypes
 import json
 import os
 import shutil
@@ -18,6 +19,7 @@ from cluster import Torc, eventually, free_ports, start
 # PostgreSQL refuses to run as root. Another account may not reach Python, so root only takes another's name.
 UNPRIVILEGED = ["unshare", "--map-user=nobody", "--map-group=nogroup"] if os.getuid() == 0 else []
 PROGRAMS = max(Path("/usr/lib/postgresql").glob("*/bin"))
+PR_SET_CHILD_SUBREAPER = 36
 
 
 class Member:
@@ -63,13 +65,29 @@ class Member:
         except psycopg2.Error:
             return None
 
+    def postmaster(self) -> int:
+        return int((self.data / "postmaster.pid").read_text().split()[0])
+
     def kill(self) -> None:
-        postmaster = int((self.data / "postmaster.pid").read_text().split()[0])
+        postmaster = self.postmaster()
         self.process.kill()
         os.kill(postmaster, signal.SIGQUIT)
 
+    def stop(self) -> None:
+        postmaster = self.postmaster()
+        self.process.terminate()
+        eventually("PostgreSQL ends", lambda: os.waitpid(postmaster, os.WNOHANG)[0])
+        self.process.wait(60)
+
+
+def adopt_orphans() -> None:
+    """Patroni starts PostgreSQL as an orphan, and ends only once that is reaped. Neither `cargo xtask ci` nor the first
+    process of every container reaps orphans, so this program does."""
+    assert ctypes.CDLL(None).prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0) == 0
+
 
 def main(folder: Path) -> None:
+    adopt_orphans()
     torc = Torc()
     first = Member("first", folder, torc)
     eventually("the first leads", lambda: first.ask("select not pg_is_in_recovery()"), 120)
@@ -84,8 +102,7 @@ def main(folder: Path) -> None:
     first.kill()
     eventually("the second takes over", lambda: second.ask("insert into orders values (5) returning id"), 90)
     assert second.ask("select count(*) from orders") == 5
-    second.process.terminate()
-    second.process.wait(60)
+    second.stop()
 
 
 scratch = Path(tempfile.mkdtemp(prefix="torc-patroni-"))
