@@ -235,6 +235,7 @@ fn the_token_is_rotated_under_load_and_the_old_one_then_makes_no_link() {
     cluster[0].give_token(TOKEN);
     cluster[1].give_token("not a token");
     await_log(&cluster[0], "no longer trusted");
+    await_log(&cluster[1], "what it held before stays in force");
     await_log(&cluster[1], "line 1 is no token");
     eventually("n1 is cut off", WAIT, || {
         cluster[1].get("/healthz?node=n1").status == 503
