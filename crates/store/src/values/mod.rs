@@ -1,5 +1,5 @@
-//! Value files: where long values lie from format 9 on. The tables hold only a [`pointer`] to each. A pointer has the
-//! value's *number*, which rises with each value and is never reused. A file holds a range of numbers, and can be
+//! Value files: where long values lie from format 9 on. The tables hold only a [`mod@pointer`] to each. A pointer has
+//! the value's *number*, which rises with each value and is never reused. A file holds a range of numbers, and can be
 //! rewritten without its dead values. So space comes back, and damage is mended, without a change of any table.
 
 pub(crate) mod choice;

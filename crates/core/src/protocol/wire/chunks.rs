@@ -176,7 +176,7 @@ fn take_body(buffer: &mut BytesMut) -> Result<Option<BytesMut>, WireError> {
     Ok(Some(body))
 }
 
-/// Limits the bytes of chunks that are on their way to what the link has just carried in [`QUEUE_US`] and two round
+/// Limits the bytes of chunks that are on their way to what the link has just carried in `QUEUE_US` and two round
 /// trips. On a link with room that doubles with each round trip.
 #[derive(Debug, Default)]
 pub struct SendWindow {

@@ -1,5 +1,5 @@
 //! A transaction in a merging bucket. In each *run* of commands on one key each, those on the same key form a *group*,
-//! which runs as one [program](crate::resp::program). The commands outside the groups then run as in a pipeline.
+//! which runs as one [program]. The commands outside the groups then run as in a pipeline.
 
 use std::collections::{BTreeMap, VecDeque};
 

@@ -1,4 +1,4 @@
-//! EVAL, EVALSHA and SCRIPT in a merging bucket. A script with one key runs as a [program](crate::resp::program), and
+//! EVAL, EVALSHA and SCRIPT in a merging bucket. A script with one key runs as a [program], and
 //! its text travels with each call.
 
 use bytes::Bytes;
