@@ -29,6 +29,8 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::{Parser, Subcommand};
+// Cargo warns of a dependency that no code names.
+use torc_features as _;
 
 /// No task of this project takes longer than a day.
 const SIMULATOR_TIME_MAX: Duration = Duration::from_secs(24 * 60 * 60);

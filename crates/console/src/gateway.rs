@@ -2,7 +2,6 @@
 //! rights, and other users of the machine and foreign web pages reach loopback too. So it passes on only requests with
 //! the random key that it has put into the fragment of its URL.
 
-use std::convert::Infallible;
 use std::future::Future;
 use std::io;
 use std::net::Ipv4Addr;
@@ -75,7 +74,7 @@ impl Gateway {
             let service = service_fn(move |request| {
                 let backend = Arc::clone(&backend);
                 let key = Arc::clone(&key);
-                async move { Ok::<_, Infallible>(respond(answer(&*backend, &key, request).await)) }
+                async move { Ok::<_, !>(respond(answer(&*backend, &key, request).await)) }
             });
             // With a timer, hyper ends a connection that sends no head for half a minute.
             let connection = http1::Builder::new()

@@ -14,11 +14,6 @@ use torc_cli::{GlobalArgs, dev, doctor, print_line, setup, token};
 use torc_host::config::flags::ServeArgs;
 use torc_host::escaping;
 
-use crate::shell::Allocator;
-
-#[global_allocator]
-static ALLOCATOR: Allocator = Allocator;
-
 /// Torc, a distributed key-value store
 #[derive(Debug, Parser)]
 #[command(name = "torc", version = version(), subcommand_required = true, arg_required_else_help = true)]

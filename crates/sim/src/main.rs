@@ -5,6 +5,9 @@ use std::path::Path;
 use std::process::ExitCode;
 use std::time::Instant;
 
+// Cargo warns of a dependency that no code names.
+#[cfg(feature = "default")]
+use torc_features as _;
 use torc_sim::coverage::Situation;
 use torc_sim::run::run;
 use torc_sim::search::failed_seeds;

@@ -143,7 +143,7 @@ pub fn take_untrusted(bytes: &[u8]) {
         let mut raw = JobWriter::new(GROUP_LANGUAGE);
         raw.out().extend_from_slice(bytes);
         reply_to(&raw.finish(), &mut group);
-        for change in bytes.chunks_exact(3).take(64) {
+        for change in bytes.as_chunks::<3>().0.iter().take(64) {
             let all = samples(held);
             let mut job = all[usize::from(change[0]) % all.len()].job().as_bytes().to_vec();
             // Language and flags stay.

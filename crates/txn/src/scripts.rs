@@ -72,7 +72,7 @@ pub async fn keep(tx: &Tx, shelf: Shelf, sha: &Bytes, text: &Bytes, key: Option<
         text: text.clone(),
         flushed: last_flush(tx).await,
     };
-    let record = postcard::to_allocvec(&script).expect("it has no map");
+    let record = postcard::to_vec(&script).expect("it has no map");
     tx.state().write_set.write(lasting(NEW, sha), Some(record.into()));
     Ok(())
 }

@@ -141,7 +141,7 @@ fn implementation(module: &str, block: &ItemImpl) -> Implementation {
         }
         _ => None,
     }));
-    let of_trait = block.trait_.as_ref().map(|(_, path, _)| path);
+    let of_trait = block.trait_.as_ref().map(|(path, _)| path);
     members.extend(of_trait.map(|path| (format!("+{}", text(path).replace(' ', "")), "impl".into())));
     Implementation {
         module: module.into(),

@@ -2,7 +2,7 @@
 
 use proc_macro2::{Delimiter, TokenStream, TokenTree};
 use quote::ToTokens;
-use syn::{Fields, FnArg, ItemTrait, Signature, TraitItem, Type};
+use syn::{Fields, FnArg, ItemTrait, Receiver, ReceiverKind, Signature, TraitItem, Type};
 
 pub fn is_in_word(character: char) -> bool {
     character.is_alphanumeric() || character == '_'
@@ -39,7 +39,7 @@ fn print(tokens: TokenStream, text: &mut String) {
 
 pub fn of_function(function: &Signature) -> String {
     let parameters = function.inputs.iter().map(|parameter| match parameter {
-        FnArg::Receiver(receiver) => text(&receiver.ty),
+        FnArg::Receiver(receiver) => of_receiver(receiver),
         FnArg::Typed(typed) => text(&typed.ty),
     });
     let prefix = if function.asyncness.is_some() { "async " } else { "" };
@@ -49,6 +49,16 @@ pub fn of_function(function: &Signature) -> String {
         text(&function.generics),
         text(&function.output)
     )
+}
+
+/// The type of `self`, which is the same for `&self` and `self: &Self`.
+fn of_receiver(receiver: &Receiver) -> String {
+    match &receiver.kind {
+        ReceiverKind::Value => "Self".to_owned(),
+        ReceiverKind::Reference(and, lifetime, mutability) => text(&quote::quote!(#and #lifetime #mutability Self)),
+        ReceiverKind::Typed(_, kind) => text(kind),
+        _ => text(receiver),
+    }
 }
 
 /// A constant array is a list that may grow, so its length is left out.

@@ -61,8 +61,7 @@ impl Call {
             writer.set_may_write();
         }
         let attempt = if mode == Mode::Write { attempt } else { None };
-        let out = std::mem::take(writer.out());
-        *writer.out() = postcard::to_extend(&Envelope { attempt, request }, out).expect("its lengths are known");
+        postcard::to_extend(&Envelope { attempt, request }, writer.out()).expect("its lengths are known");
         let job = writer
             .finish()
             .counting((!tables.is_empty()).into())

@@ -36,7 +36,7 @@ fn read(member: &str, text: &str) -> Result<Expressions> {
 }
 
 fn sent<T: DeserializeOwned>(what: &impl Serialize) -> Option<T> {
-    postcard::from_bytes(&postcard::to_extend(what, Vec::new()).unwrap()).ok()
+    postcard::from_bytes(&postcard::to_vec(what).unwrap()).ok()
 }
 
 fn number(number: usize) -> Value {

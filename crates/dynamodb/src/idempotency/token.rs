@@ -27,7 +27,7 @@ impl ClientRequestToken {
     pub(crate) fn of(request: &Json<'_>, caller: &Caller<'_>, compiled: &impl Serialize) -> Option<Self> {
         let token = request.text("ClientRequestToken")?;
         let id = fingerprint(&[caller.access_key.as_bytes(), token.as_bytes()]);
-        let request = fingerprint(&[&postcard::to_allocvec(compiled).expect("its lengths are known")]);
+        let request = fingerprint(&[&postcard::to_vec(compiled).expect("its lengths are known")]);
         Some(Self { id, request })
     }
 

@@ -116,7 +116,7 @@ fn enqueue(bucket: &Bucket, item: &Name, entry: &Name, queue: u8, own: Slot, oth
     let index = TableNumber::of(entry).expect("it is an entry's");
     // The record omits the first three bytes of both names, since a restore gives the table and the index other
     // numbers.
-    let record = postcard::to_allocvec(&(&item[3..], &entry[3..])).expect("its lengths are known");
+    let record = postcard::to_vec(&(&item[3..], &entry[3..])).expect("its lengths are known");
     let rest = [&other.0.to_be_bytes()[..], &fingerprint(&[&record])].concat();
     bucket
         .tx

@@ -53,5 +53,5 @@ fn fingerprint_of(statement: &Statement) -> [u8; 16] {
         condition,
         ..
     } = statement;
-    fingerprint(&[&postcard::to_allocvec(&(table, index, verb, condition)).expect("its lengths are known")])
+    fingerprint(&[&postcard::to_vec(&(table, index, verb, condition)).expect("its lengths are known")])
 }

@@ -113,7 +113,7 @@ impl Bucket {
     }
 
     pub(crate) fn put_counts(&self, name: Name, counts: &Counts) {
-        let record = postcard::to_allocvec(counts).expect("its lengths are known");
+        let record = postcard::to_vec(counts).expect("its lengths are known");
         self.tx.put(name, record.into());
     }
 }

@@ -170,7 +170,7 @@ proptest! {
         prop_assert_eq!(stored.size(), item_size(&item));
         prop_assert_eq!(&stored.decode().unwrap(), &item);
         prop_assert_eq!(&read_in(&as_json(&stored).unwrap(), Wording::Newer).unwrap(), &item);
-        let job = postcard::to_extend(&item, Vec::new()).unwrap();
+        let job = postcard::to_vec(&item).unwrap();
         prop_assert_eq!(postcard::from_bytes::<Item>(&job).unwrap(), item);
         let cut = StoredItem(stored.0.slice(..stored.0.len() - 1));
         prop_assert!(cut.decode().is_err() && as_json(&cut).is_none());
@@ -352,7 +352,7 @@ fn an_item_has_32_levels_at_most_in_each_of_its_forms() {
     }
     let deeper = Item::from([("a".into(), Value::M(deepest))]);
     assert!(StoredItem::new(&deeper).decode().is_err() && as_json(&StoredItem::new(&deeper)).is_none());
-    assert!(postcard::from_bytes::<Item>(&postcard::to_extend(&deeper, Vec::new()).unwrap()).is_err());
+    assert!(postcard::from_bytes::<Item>(&postcard::to_vec(&deeper).unwrap()).is_err());
 }
 
 #[test]

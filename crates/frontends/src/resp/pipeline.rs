@@ -91,13 +91,12 @@ impl OrderingKey {
     pub(crate) fn of_key(bucket: BucketId, key: &[u8]) -> Self {
         const MULTIPLIER: u64 = 0x9e37_79b9_7f4a_7c15;
         let mut hash = (u64::from(bucket.0) ^ key.len() as u64).wrapping_mul(MULTIPLIER);
-        let mut words = key.chunks_exact(8);
-        for word in &mut words {
-            let word = u64::from_le_bytes([word[0], word[1], word[2], word[3], word[4], word[5], word[6], word[7]]);
-            hash = (hash.rotate_left(23) ^ word).wrapping_mul(MULTIPLIER);
+        let (words, rest) = key.as_chunks();
+        for &word in words {
+            hash = (hash.rotate_left(23) ^ u64::from_le_bytes(word)).wrapping_mul(MULTIPLIER);
         }
         let mut tail = 0;
-        for &byte in words.remainder() {
+        for &byte in rest {
             tail = tail << 8 | u64::from(byte);
         }
         hash = (hash.rotate_left(23) ^ tail).wrapping_mul(MULTIPLIER);
@@ -288,11 +287,11 @@ impl PendingCommands {
 
 /// Searches in blocks without a branch inside, which the compiler turns into vector compares.
 fn contains(orders: &[OrderingKey], order: OrderingKey) -> bool {
-    let mut blocks = orders.chunks_exact(16);
-    for block in &mut blocks {
+    let (blocks, rest) = orders.as_chunks::<16>();
+    for block in blocks {
         if block.iter().fold(false, |found, other| found | (*other == order)) {
             return true;
         }
     }
-    blocks.remainder().contains(&order)
+    rest.contains(&order)
 }

@@ -30,4 +30,3 @@ mod state;
 mod system;
 
 pub use lifecycle::start::serve;
-pub use system::allocator::Allocator;

@@ -19,15 +19,12 @@ use crate::memory::name_list::NameList;
 
 /// What an entry costs beside [`Cached::bytes`]: its slot, and its place in the index.
 const ENTRY_BYTES: u64 = 64;
-/// The expected size of an entry. It only determines the size of the cache's ghost list, in which it remembers recently
-/// evicted keys.
-const ENTRY_BYTES_EXPECTED: u64 = 256;
 /// The least that an entry counts as. Capacity for that many is reserved up front: a hash table that grows is copied
 /// whole, and with a million entries that stalls the node for a tenth of a second.
 const ENTRY_BYTES_SHORT: u64 = 192;
 /// The size of a slot of the hash table. A slot stays in memory after its entry is evicted, which happens to most slots
 /// when long values replace short ones.
-const SLOT_BYTES: u64 = 48;
+const SLOT_BYTES: u64 = 56;
 /// Empty slots are counted in steps of this many.
 const EMPTY_SLOTS_STEP: usize = 4_096;
 
@@ -85,9 +82,8 @@ pub(crate) struct RecordCache {
 
 impl RecordCache {
     pub(crate) fn new(bytes_max: u64) -> Self {
-        let expected = (bytes_max / ENTRY_BYTES_EXPECTED).max(64) as usize;
         let hasher = BuildHasherDefault::default();
-        let mut records = Cache::with(expected, bytes_max, ByBytes, hasher, Default::default());
+        let mut records = Cache::with(bytes_max, ByBytes, hasher, Default::default());
         records.reserve((bytes_max / ENTRY_BYTES_SHORT) as usize);
         Self {
             records,

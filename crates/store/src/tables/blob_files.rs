@@ -86,7 +86,7 @@ impl BlobFiles {
         self.open(pointer.file)?.read_exact_at(&mut entry, pointer.offset)?;
         let compressed = verified(&entry)?.strip_prefix(name);
         let compressed = compressed.ok_or_else(|| damaged("a value has another name"))?;
-        lz4_flex::decompress(compressed, pointer.value_bytes as usize).map_err(damaged)
+        lz4_flex::block::decompress(compressed, pointer.value_bytes as usize).map_err(damaged)
     }
 
     fn open(&self, number: u64) -> io::Result<Arc<File>> {
@@ -114,7 +114,7 @@ impl VerifiedValue {
     /// The value's length, proven by decompressing it.
     pub(crate) fn bytes(&self) -> io::Result<u64> {
         let bytes_max = ENTRY_BYTES_MAX.min(self.stated_bytes as usize);
-        let value = lz4_flex::decompress(&self.compressed, bytes_max).map_err(damaged)?;
+        let value = lz4_flex::block::decompress(&self.compressed, bytes_max).map_err(damaged)?;
         Ok(value.len() as u64)
     }
 }

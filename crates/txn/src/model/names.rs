@@ -100,7 +100,7 @@ pub(crate) fn of_keys(generation: u16) -> NameRange {
 
 /// The first eight bytes of the lowest names of a generation's elements and heads.
 pub(crate) fn spaces_of_keys(generation: u16) -> [u64; 2] {
-    [b'E', b'H'].map(|space| u64::from_be_bytes(front(generation, space, 0)))
+    b"EH".map(|space| u64::from_be_bytes(front(generation, space, 0)))
 }
 
 /// The place and the key in the name of a head.

@@ -225,7 +225,7 @@ impl Request {
         if self.runs_once() {
             writer.set_may_write();
         }
-        *writer.out() = postcard::to_extend(self, std::mem::take(writer.out())).expect("it has no map");
+        postcard::to_extend(self, writer.out()).expect("it has no map");
         writer.finish()
     }
 

@@ -145,7 +145,7 @@ fn take(servers: &mut Servers, index: usize, logged: aof::Logged, replay: &mut R
         && has(1, "flushslot")
         && let Some(slot) = number::cursor(slot).and_then(|slot| u16::try_from(slot).ok())
     {
-        return replay.empty_slots(&Effect::FlushAll, &[slot..=slot]);
+        return replay.empty_slots(&Effect::FlushAll, std::slice::from_ref(&(slot..=slot)));
     }
     match logged.effect() {
         flush @ (Effect::FlushDatabase | Effect::FlushAll) if servers.is_sharded() => replay.empty_slots(&flush, slots),

@@ -311,11 +311,7 @@ pub fn failure(name: &str, error: &io::Error) -> Failure {
 }
 
 /// Moves all that the server sends into the spool, until either end fails.
-fn receive(
-    connection: &mut Connection,
-    spool: &mut spool::Writer,
-    applied: &AtomicU64,
-) -> io::Result<std::convert::Infallible> {
+fn receive(connection: &mut Connection, spool: &mut spool::Writer, applied: &AtomicU64) -> io::Result<!> {
     connection.socket.set_read_timeout(Some(ACKNOWLEDGE_EVERY))?;
     let mut heard_at = Instant::now();
     let mut told_at = Instant::now();

@@ -26,10 +26,10 @@ pub(super) fn of(seed: u64, records: &[Record]) -> Bytes {
 
 /// Removes the records that match one of the digests. Returns a bitmap with a set bit for each digest that matched.
 pub(super) fn remove_known(seed: u64, digests: &[u8], records: &mut Vec<Record>) -> Bytes {
-    let positions = BTreeMap::from_iter(digests.chunks_exact(8).zip(0_usize..));
+    let positions = BTreeMap::from_iter(digests.as_chunks::<8>().0.iter().zip(0_usize..));
     let mut bits = vec![0_u8; digests.len().div_ceil(64)];
     records.retain(|record| {
-        let position = positions.get(&digest(seed, record)[..]);
+        let position = positions.get(&digest(seed, record));
         position
             .inspect(|position| bits[*position / 8] |= 1 << (*position % 8))
             .is_none()

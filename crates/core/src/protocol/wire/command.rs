@@ -363,9 +363,10 @@ fn unpack_pairs(list: &Bytes) -> Result<Vec<(Bytes, Bytes)>, WireError> {
     if items.len() % 2 != 0 {
         return Err(WireError::Malformed);
     }
-    Ok(items
-        .chunks_exact(2)
-        .map(|pair| (pair[0].clone(), pair[1].clone()))
+    let (pairs, _) = items.as_chunks();
+    Ok(pairs
+        .iter()
+        .map(|[first, second]| (first.clone(), second.clone()))
         .collect())
 }
 

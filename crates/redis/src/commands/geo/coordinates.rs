@@ -69,7 +69,7 @@ impl Coordinates {
         const LETTERS: &[u8] = b"0123456789bcdefghjkmnpqrstuvwxyz";
         let bits = interleaved(step_of(self.longitude, LONGITUDE_MAX), step_of(self.latitude, 90.0));
         let letters = (1..=10).map(|point| LETTERS[(bits >> (2 * BITS - 5 * point)) as usize % 32]);
-        letters.chain([b'0']).collect()
+        letters.chain(*b"0").collect()
     }
 
     /// The distance to another point, by the haversine formula.

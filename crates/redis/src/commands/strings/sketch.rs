@@ -45,7 +45,8 @@ impl Sketch {
         match stored.split_at_checked(HEADER_BYTES) {
             Some((_, packed)) if is_dense(stored) => {
                 self.is_dense = true;
-                for (four, &[a, b, c]) in self.registers.chunks_exact_mut(4).zip(packed.as_chunks().0) {
+                let (fours, _) = self.registers.as_chunks_mut::<4>();
+                for (four, &[a, b, c]) in fours.iter_mut().zip(packed.as_chunks().0) {
                     let bits = u32::from_le_bytes([a, b, c, 0]);
                     for (at, register) in four.iter_mut().enumerate() {
                         *register = (*register).max((bits >> (6 * at)) as u8 & 63);

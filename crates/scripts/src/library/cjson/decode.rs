@@ -177,7 +177,8 @@ impl Reader<'_> {
 
 /// Decodes the `\u` escape at the start of the text, or two of them if they form a surrogate pair.
 fn unicode(text: &[u8]) -> Option<char> {
-    let units = text.chunks_exact(6).map_while(|escape| {
+    let (escapes, _) = text.as_chunks::<6>();
+    let units = escapes.iter().map_while(|escape| {
         let digits = escape.strip_prefix(b"\\u")?.iter().map(|&digit| char::from(digit));
         Some(number::in_base(digits, 16)? as u16)
     });

@@ -105,7 +105,7 @@ impl Unverified<'_> {
         let more = bytes.saturating_sub(OWN_BYTES + self.taken.get());
         let grow = |all: usize| Some(all + more).filter(|all| *all <= self.budget.max() / 4);
         let all = &self.budget.unverified;
-        let fits = more == 0 || all.fetch_update(Ordering::Relaxed, Ordering::Relaxed, grow).is_ok();
+        let fits = more == 0 || all.try_update(Ordering::Relaxed, Ordering::Relaxed, grow).is_ok();
         if fits {
             self.taken.update(|taken| taken + more);
         }

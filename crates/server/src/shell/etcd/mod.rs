@@ -17,7 +17,6 @@ mod responses;
 mod snapshot;
 mod watch;
 
-use std::convert::Infallible;
 use std::rc::Rc;
 use std::task::Poll;
 use std::time::Duration;
@@ -76,7 +75,7 @@ pub async fn serve(shard: &Rc<Shard>, stream: Stream, client: &Rc<Client>, port:
     guard::greet(&connection);
     let service = service_fn(|request| {
         let connection = Rc::clone(&connection);
-        async move { Ok::<_, Infallible>(answer(connection, request).await) }
+        async move { Ok::<_, !>(answer(connection, request).await) }
     });
     let mut builder = auto::Builder::new(LocalTasks);
     // `Client` enforces the timeouts.

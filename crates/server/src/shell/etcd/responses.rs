@@ -1,7 +1,6 @@
 //! Writes the responses of one call, and its end: gRPC's frames and trailers, or the gateway's JSON.
 
 use std::collections::VecDeque;
-use std::convert::Infallible;
 use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll, ready};
@@ -200,12 +199,12 @@ impl Responses {
 
 impl Body for Responses {
     type Data = Chunk;
-    type Error = Infallible;
+    type Error = !;
 
     fn poll_frame(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
-    ) -> Poll<Option<std::result::Result<Frame<Chunk>, Infallible>>> {
+    ) -> Poll<Option<std::result::Result<Frame<Chunk>, !>>> {
         loop {
             if let Some(piece) = self.pop() {
                 return Poll::Ready(Some(Ok(Frame::data(piece))));

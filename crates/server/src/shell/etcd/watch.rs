@@ -2,7 +2,6 @@
 //! Each stream has a task that serves its requests and catches its watches up, while hyper's task sends its responses.
 
 use std::collections::btree_map::Entry;
-use std::convert::Infallible;
 use std::pin::{Pin, pin};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -208,7 +207,7 @@ impl Watching {
     }
 
     /// Fails once the client's key or grant is revoked.
-    async fn follow_keys(&self, guard: &Guard) -> Result<Infallible> {
+    async fn follow_keys(&self, guard: &Guard) -> Result<!> {
         let mut keyrings = self.bucket.shard.shared.security.keyrings();
         loop {
             guard.may_read()?;
@@ -217,7 +216,7 @@ impl Watching {
     }
 
     /// Serves the client's requests. Its watches go on after the last one.
-    async fn serve(&self, mut requests: WatchRequests) -> Result<Infallible> {
+    async fn serve(&self, mut requests: WatchRequests) -> Result<!> {
         while let Some(request) = requests.try_next().await? {
             self.when(|hub| hub.has_room(self.id).then_some(())).await;
             if let Some(cancel) = request.cancel_request {
@@ -234,7 +233,7 @@ impl Watching {
         std::future::pending().await
     }
 
-    async fn catch_up(&self) -> Result<Infallible> {
+    async fn catch_up(&self) -> Result<!> {
         let readers = self.bucket.shard.hubs.readers(self.bucket.id);
         loop {
             let mut next = Some(self.when(|hub| hub.next_catch_up(self.id)).await);
@@ -272,7 +271,7 @@ impl Watching {
         budget.left() < budget.taken() && self.hub.with(|hub| hub.shared_bytes()) > BEGUN_BYTES_MAX
     }
 
-    async fn shed_when_stalled(&self) -> Result<Infallible> {
+    async fn shed_when_stalled(&self) -> Result<!> {
         loop {
             self.when(|hub| hub.has_events(self.id).then_some(())).await;
             let reads = self.signals.reads.get();

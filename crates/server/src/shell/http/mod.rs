@@ -8,7 +8,6 @@ mod guard;
 mod redis;
 mod watch;
 
-use std::convert::Infallible;
 use std::future::Future;
 use std::rc::Rc;
 use std::task::Poll;
@@ -54,7 +53,7 @@ pub async fn serve(shard: &Rc<Shard>, stream: Stream, client: &Rc<Client>, proto
     let service = service_fn(|request| {
         let shard = Rc::clone(shard);
         let client = Rc::clone(client);
-        async move { Ok::<_, Infallible>(answer(&shard, &client, request, protocol).await) }
+        async move { Ok::<_, !>(answer(&shard, &client, request, protocol).await) }
     });
     let connection = http1::Builder::new()
         // `Client` enforces the timeouts.

@@ -4,7 +4,6 @@
 //! A watcher that is up to date gets its events from its thread's *hub*, which reads the feed once for all. One that is
 //! behind, or reads too slowly, leaves the hub and reads the feed at its own pace. So no queue grows.
 
-use std::convert::Infallible;
 use std::rc::Rc;
 use std::sync::atomic::Ordering;
 use std::task::Poll;
@@ -21,7 +20,7 @@ use crate::shell::clients::{Client, Ending, MEMORY_RETRY_AFTER, State};
 use crate::shell::shards::Shard;
 use crate::shell::shards::watch_hub::{self, Calls, Member};
 
-pub type Events = LocalBoxStream<'static, Result<Frame<Bytes>, Infallible>>;
+pub type Events = LocalBoxStream<'static, Result<Frame<Bytes>, !>>;
 
 /// Produces the events of one watch.
 struct WatchStream {

@@ -3,7 +3,6 @@
 //! replies.
 
 use std::cell::RefCell;
-use std::convert::Infallible;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -77,8 +76,8 @@ pub async fn enter(
             tracing::info!(reason, "the node stops before it has a cluster");
             Ok(None)
         }
-        never = answer_nodes(ports.peers.as_ref(), &bootstrap, config, security) => match never {},
-        never = startup.answer_clients(&ports.clients, security, QUIET_TIME) => match never {},
+        never = answer_nodes(ports.peers.as_ref(), &bootstrap, config, security) => never,
+        never = startup.answer_clients(&ports.clients, security, QUIET_TIME) => never,
     };
     let Ok(Some(change)) = found else {
         // Release the directory, so that the operator can still correct the name of the node or of the cluster.
@@ -285,9 +284,9 @@ async fn answer_nodes(
     bootstrap: &Rc<RefCell<Bootstrap>>,
     config: &Config,
     security: &Arc<Security>,
-) -> Infallible {
+) -> ! {
     let Some(listener) = listener else {
-        return std::future::pending().await;
+        std::future::pending().await
     };
     let handshakes = InboundHandshakes::default();
     let warnings = Rc::<Warnings>::default();

@@ -1,7 +1,6 @@
 //! A peer connection after the handshake: reads and writes messages until the connection ends.
 
 use std::cell::Cell;
-use std::convert::Infallible;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
@@ -77,7 +76,7 @@ async fn read(
     mut reader: ReadHalf<Stream>,
     mut buffer: BytesMut,
     heard: &Cell<Instant>,
-) -> anyhow::Result<Infallible> {
+) -> anyhow::Result<!> {
     let mut decoder = LinkDecoder::default();
     let mut reported = heard.get();
     loop {
@@ -142,19 +141,14 @@ fn hand_over(
 }
 
 /// Fails once the peer has been silent for too long.
-async fn watch(heard: &Cell<Instant>) -> anyhow::Result<Infallible> {
+async fn watch(heard: &Cell<Instant>) -> anyhow::Result<!> {
     while heard.get().elapsed() < SILENCE_TIME_MAX {
         sleep(SILENCE_TIME_MAX - heard.get().elapsed()).await;
     }
     anyhow::bail!("nothing was heard for {} s", SILENCE_TIME_MAX.as_secs())
 }
 
-async fn write(
-    shell: &Shell,
-    node: NodeId,
-    outgoing: &Outgoing,
-    mut writer: WriteHalf<Stream>,
-) -> anyhow::Result<Infallible> {
+async fn write(shell: &Shell, node: NodeId, outgoing: &Outgoing, mut writer: WriteHalf<Stream>) -> anyhow::Result<!> {
     let mut awaits_chunks = true;
     while let Some(buffer) = outgoing.next().await {
         if awaits_chunks && let Some(is_remote) = is_remote(shell, node) {

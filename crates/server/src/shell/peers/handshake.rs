@@ -4,7 +4,6 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
-use std::convert::Infallible;
 use std::net::{IpAddr, SocketAddr};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -49,7 +48,7 @@ pub struct InboundHandshake {
     pub address: SocketAddr,
     /// Completes when this caller is evicted for a newer one. It is closed once the caller has said hello, which
     /// protects the caller from eviction.
-    replaced: oneshot::Receiver<Infallible>,
+    replaced: oneshot::Receiver<!>,
     _counted: Rc<()>,
 }
 
@@ -61,7 +60,7 @@ pub struct InboundHandshakes {
     /// Each caller holds a clone, so the reference count tells how many there are.
     counted: Rc<()>,
     /// The callers that have not said hello, the oldest first. Dropping a sender evicts its caller.
-    silent: RefCell<VecDeque<(IpAddr, oneshot::Sender<Infallible>)>>,
+    silent: RefCell<VecDeque<(IpAddr, oneshot::Sender<!>)>>,
 }
 
 impl Call {

@@ -263,7 +263,7 @@ impl Membership {
         let end = tokio::select! {
             biased;
             end = connection::run(&self.shell, peer, security, call.stream, call.buffer) => end,
-            never = self.renew_when_due(peer, call.proof) => match never {},
+            never = self.renew_when_due(peer, call.proof) => never,
         };
         self.unlinked.notify_waiters();
         tracing::info!(

@@ -2,7 +2,6 @@
 //! waits for.
 
 use std::cell::RefCell;
-use std::convert::Infallible;
 use std::time::Duration;
 
 use hyper::server::conn::http1;
@@ -27,7 +26,7 @@ pub struct Startup {
 
 impl Startup {
     /// Gives each client one answer. Clients that come within `quiet` wait: the node may serve by then.
-    pub async fn answer_clients(&self, listeners: &Listeners, security: &Security, quiet: Duration) -> Infallible {
+    pub async fn answer_clients(&self, listeners: &Listeners, security: &Security, quiet: Duration) -> ! {
         tokio::time::sleep(quiet).await;
         let handshakes = InboundHandshakes::default();
         loop {
@@ -78,7 +77,7 @@ async fn http(stream: &mut Stream, words: String) -> anyhow::Result<()> {
             "/healthz" | "/livez" => HttpReply::healthy(),
             _ => Problem::new(Code::Unavailable, words.clone()).reply(),
         };
-        std::future::ready(Ok::<_, Infallible>(respond(reply.for_method(request.method()))))
+        std::future::ready(Ok::<_, !>(respond(reply.for_method(request.method()))))
     });
     let mut server = http1::Builder::new();
     server.header_read_timeout(None).keep_alive(false);

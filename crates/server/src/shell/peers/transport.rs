@@ -1,7 +1,6 @@
 //! What a connection between nodes runs on: mutual TLS, or plain text where both nodes take that. A TLS *realm* is one
 //! source of trust: the cluster's token (a secret that all nodes share), or the operator's own certificate authority.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -141,7 +140,7 @@ fn proven(tls: TlsStream<TcpStream>, realm: &Arc<Realm>) -> Transport {
 
 impl Membership {
     /// Ends a link once this node no longer trusts the peer's certificate, or has a new one of its own to show.
-    pub(super) async fn renew_when_due(&self, peer: NodeId, proof: Option<PeerCertificates>) -> Infallible {
+    pub(super) async fn renew_when_due(&self, peer: NodeId, proof: Option<PeerCertificates>) -> ! {
         if let Some(proof) = proof {
             let why = self.until_outdated(peer, &proof).await;
             tracing::info!(peer = peer.0, why, "a link is made anew");

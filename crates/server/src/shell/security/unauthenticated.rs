@@ -3,7 +3,6 @@
 //! itself.
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex};
 
@@ -17,7 +16,7 @@ pub struct UnauthenticatedClients(Mutex<Seats>);
 #[derive(Debug, Default)]
 struct Seats {
     /// The connections, by address and then by age. Dropping a sender evicts its connection.
-    taken: BTreeMap<IpAddr, BTreeMap<u64, oneshot::Sender<Infallible>>>,
+    taken: BTreeMap<IpAddr, BTreeMap<u64, oneshot::Sender<!>>>,
     count: usize,
     /// The number of the next seat. Numbers rise, so the lowest is the oldest.
     next: u64,
@@ -29,7 +28,7 @@ pub struct Seat {
     address: IpAddr,
     number: u64,
     /// Completes when a newer connection has taken the seat. This connection must then be closed.
-    pub replaced: oneshot::Receiver<Infallible>,
+    pub replaced: oneshot::Receiver<!>,
 }
 
 impl UnauthenticatedClients {

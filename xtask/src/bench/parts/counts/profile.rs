@@ -3,7 +3,16 @@
 use anyhow::Context;
 
 /// The entry points of glibc's allocator, of mimalloc and of jemalloc, without their prefixes and suffixes.
-const ALLOCATING: [&str; 6] = ["malloc", "calloc", "zalloc", "realloc", "mallocx", "rallocx"];
+const ALLOCATING: [&str; 8] = [
+    "malloc",
+    "calloc",
+    "zalloc",
+    "realloc",
+    "wmalloc_small",
+    "wzalloc_small",
+    "mallocx",
+    "rallocx",
+];
 const ALLOCATOR_PREFIXES: [&str; 3] = ["mi_", "_mi_", "je_"];
 
 #[derive(Debug, PartialEq, Eq)]
@@ -92,6 +101,8 @@ mod tests {
             ("__rust_realloc", "mi_realloc_aligned'2", 20),
             ("zmalloc", "je_malloc", 300),
             ("strdup", "malloc", 4_000),
+            ("__rust_alloc", "mi_wmalloc_small", 600_000),
+            ("__rust_alloc_zeroed", "mi_wzalloc_small", 7_000_000),
             ("mi_theap_realloc_zero", "mi_malloc", 50_000),
             ("realloc", "malloc", 50_000),
             ("zfree", "je_malloc_usable_size", 50_000),
@@ -99,7 +110,7 @@ mod tests {
         ];
         let lines = calls.map(|(from, to, count)| format!("fn={from}\n0 5\ncfn={to}\ncalls={count} 0 \n0 9\n\n"));
         let profile = Profile::parse(&format!("{HEAD}{}totals: 1\n", lines.concat()))?;
-        assert_eq!(profile.allocations, 4_321);
+        assert_eq!(profile.allocations, 7_604_321);
         Ok(())
     }
 
