@@ -9,6 +9,7 @@ import signal
 import subprocess
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Self
 
 from harness import HERE, Word, artifact, attempt, bind, run, start
 from network import GATEWAY, Network
@@ -27,7 +28,7 @@ class Image:
         for layer in layers:
             run("tar", "--numeric-owner", "-xf", layer, "-C", self.files)
 
-    def with_program(self, program: Path) -> "Image":
+    def with_program(self, program: Path) -> Self:
         """The same image with another `torc`."""
         other = copy.copy(self)
         other.files = HERE / "other-image"

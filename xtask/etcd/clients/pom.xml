@@ -1,9 +1,13 @@
 <!-- Only names the library of the program in this folder. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
-  <groupId>torc</groupId>
+  <parent>
+    <groupId>torc</groupId>
+    <artifactId>checks</artifactId>
+    <version>1</version>
+    <relativePath>../../pom.xml</relativePath>
+  </parent>
   <artifactId>etcd-clients</artifactId>
-  <version>1</version>
   <dependencies>
     <dependency>
       <groupId>io.etcd</groupId>

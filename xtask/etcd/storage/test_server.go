@@ -24,17 +24,20 @@ import (
 // Another process may have taken the ports that a start has drawn.
 const startsMax = 5
 
-// NewTestConfig returns settings of which RunEtcd reads only the interval of progress notifications.
-func NewTestConfig(testing.TB) *embed.Config {
-	return embed.NewConfig()
-}
+// T is what the module's other packages call a test.
+type T = testing.TB
 
-// RunEtcd starts a cluster that ends with the test, and returns a client of all its nodes.
-func RunEtcd(t testing.TB, config *embed.Config) *kubernetes.Client {
+// RunEtcd starts a cluster that ends with the test, and returns a client of all its nodes. Of the settings that
+// the tweaks make, it reads only the interval of progress notifications.
+func RunEtcd(t T, tweaks ...func(*embed.Config)) *kubernetes.Client {
 	t.Helper()
+	config := embed.NewConfig()
+	for _, tweak := range tweaks {
+		tweak(config)
+	}
 	// Without a setting etcd notifies every ten minutes, and tests that count events rely on that.
 	progress := 10 * time.Minute
-	if config != nil && config.WatchProgressNotifyInterval > 0 {
+	if config.WatchProgressNotifyInterval > 0 {
 		progress = config.WatchProgressNotifyInterval
 	}
 	var endpoints []string
@@ -61,7 +64,7 @@ func RunEtcd(t testing.TB, config *embed.Config) *kubernetes.Client {
 }
 
 // start returns the endpoints of a new cluster, or nil if it has not started.
-func start(t testing.TB, progress time.Duration) []string {
+func start(t T, progress time.Duration) []string {
 	port := strconv.Itoa(12_000 + 40*rand.IntN(200))
 	dev := exec.Command("torc", "--json", "dev", "--etcd", "--base-port", port, "--dir", t.TempDir())
 	dev.Env = append(os.Environ(), fmt.Sprintf("TORC_ETCD_PROGRESS_SECONDS=%.0f", progress.Seconds()))

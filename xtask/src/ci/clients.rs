@@ -10,8 +10,8 @@ use crate::children;
 use crate::packages::{Program, ensure, ensure_all, from_pypi};
 
 /// redis-py; this version speaks RESP3 unless asked for `protocol=2`.
-const REDIS_PY: &str = "redis==8.1.0";
-const BOTO3: &str = "boto3==1.45.8";
+const REDIS_PY: &str = "redis==8.2.1";
+const BOTO3: &str = "boto3==1.45.15";
 
 const PROGRAMS: &[Program] = &[
     Program {

@@ -8,8 +8,9 @@ use super::aside::STEP_TIME_MAX;
 use crate::children;
 use crate::packages::{Program, ensure, from_npm, from_pypi};
 
-const RUFF: &str = "ruff==0.17.8";
-const NODE_TOOLS: &str = "eslint@9.39.1\n@eslint/js@9.39.1\ntypescript@5.9.3";
+const RUFF: &str = "ruff==0.17.9";
+const ESLINT: &str = "eslint@10.17.0\n@eslint/js@10.0.1";
+const TYPESCRIPT_VERSION: &str = "7.1.2";
 const CONSOLE: &str = "crates/console/pages";
 const SHELL_SCRIPTS: [&str; 6] = [
     "deploy/debian/postinst",
@@ -30,7 +31,7 @@ pub fn lint(root: &Path) -> anyhow::Result<String> {
     ];
     ensure(&needed.map(|(command, package)| Program { command, package }))?;
     from_pypi(&folder.join("python"), RUFF)?;
-    from_npm(&folder.join("node"), NODE_TOOLS)?;
+    from_npm(&folder.join("node"), &node_tools()?)?;
     let run = |place: &str, command: &mut Command| {
         children::run_aside(
             command.current_dir(root.join(place)),
@@ -60,4 +61,12 @@ pub fn lint(root: &Path) -> anyhow::Result<String> {
     run(CONSOLE, &mut Command::new(modules.join(".bin/tsc")))?;
     run(".", Command::new("shellcheck").args(SHELL_SCRIPTS))?;
     Ok(String::new())
+}
+
+/// `tsc` is a native program in an optional package for each platform. `from_npm` omits those unless they are named.
+fn node_tools() -> anyhow::Result<String> {
+    let platform = children::said(Command::new("node").args(["--print", "`${process.platform}-${process.arch}`"]))?;
+    Ok(format!(
+        "{ESLINT}\ntypescript@{TYPESCRIPT_VERSION}\n@typescript/typescript-{platform}@{TYPESCRIPT_VERSION}"
+    ))
 }

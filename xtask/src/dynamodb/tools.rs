@@ -104,17 +104,7 @@ impl Tools {
         ensure_all(&[("javac", "default-jdk-headless"), ("mvn", "maven")])?;
         let sources = self.sources.join("clients/java");
         let built = self.folder.join("java");
-        let pom = std::fs::read(sources.join("pom.xml"))?;
-        let stamp = built.join("pom.xml");
-        if std::fs::read(&stamp).ok().as_ref() != Some(&pom) {
-            let mut maven = Command::new("mvn");
-            maven.args(["--quiet", "--batch-mode", "dependency:copy-dependencies"]);
-            self.build_in(
-                &sources,
-                maven.arg(format!("-DoutputDirectory={}", self.emptied("java")?.display())),
-            )?;
-            std::fs::write(stamp, pom)?;
-        }
+        packages::from_maven(&built, &sources)?;
         let classes = format!("{0}:{0}/*", built.display());
         let mut javac = Command::new("javac");
         javac

@@ -166,23 +166,11 @@ impl Programs {
             &self.folder.join("node"),
             &std::fs::read_to_string(sources.join("npm.txt"))?,
         )?;
-        let run = |program: &str, words: &[&str]| {
-            children::run(
-                Command::new(program).current_dir(&sources).args(words),
-                PROGRAM_TIME_MAX,
-            )
-        };
-        let into = format!("-DoutputDirectory={built}");
-        run(
-            "mvn",
-            &["--quiet", "--batch-mode", "dependency:copy-dependencies", &into],
-        )?;
-        let lint = ["-Xlint:all,-classfile,-path", "-Werror"];
-        let libraries = format!("{built}/*");
-        run(
-            "javac",
-            &[&lint[..], &["-cp", &libraries, "-d", &built, "WithJetcd.java"]].concat(),
-        )
+        packages::from_maven(Path::new(&built), &sources)?;
+        let mut javac = Command::new("javac");
+        javac.args(["-Xlint:all,-classfile,-path", "-Werror"]);
+        javac.args(["-cp", &format!("{built}/*"), "-d", &built, "WithJetcd.java"]);
+        children::run(javac.current_dir(&sources), PROGRAM_TIME_MAX)
     }
 
     /// Gives a command these tools and the linked programs, and takes away what could name another server.

@@ -9,7 +9,7 @@ use serde::Deserialize;
 use super::{PROGRAM_TIME_MAX, Programs};
 use crate::{children, go, server};
 
-const MODULE: &str = "k8s.io/apiserver@v0.37.4";
+const MODULE: &str = "k8s.io/apiserver@v0.38.0";
 const PACKAGE: &str = "./pkg/storage/etcd3";
 /// The whole suite has at least so many tests and subtests. Fewer mean that some did not run.
 const TESTS_MIN: usize = 500;

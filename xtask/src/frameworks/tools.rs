@@ -110,13 +110,8 @@ impl Tools {
     pub fn build_java(&self, program: &str, place: &str) -> anyhow::Result<()> {
         ensure_all(FOR_JAVA)?;
         let built = self.built(program);
-        let into = format!("-DoutputDirectory={built}");
+        packages::from_maven(Path::new(&built), &self.sources.join(place))?;
         let libraries = format!("{built}/*");
-        self.run_in(
-            place,
-            "mvn",
-            &["--quiet", "--batch-mode", "dependency:copy-dependencies", &into],
-        )?;
         let lint = ["-Xlint:all,-classfile,-path", "-Werror"];
         let paths = ["-cp", &libraries, "-sourcepath", place, "-d", &built, program];
         self.run_in(".", "javac", &[&lint[..], &paths].concat())

@@ -1,9 +1,13 @@
 <!-- Only names the libraries of Clients.java. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
-  <groupId>torc</groupId>
+  <parent>
+    <groupId>torc</groupId>
+    <artifactId>checks</artifactId>
+    <version>1</version>
+    <relativePath>../../../pom.xml</relativePath>
+  </parent>
   <artifactId>failover</artifactId>
-  <version>1</version>
   <dependencies>
     <dependency>
       <groupId>redis.clients</groupId>

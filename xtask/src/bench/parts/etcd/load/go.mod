@@ -1,6 +1,6 @@
 module load
 
-go 1.26.8
+go 1.27.0
 
 // The server is built from here too: Debian and conda-forge have only etcd 3.4.
 tool go.etcd.io/etcd/server/v3
