@@ -22,7 +22,7 @@ const SIGNED: &str = "AWS4-HMAC-SHA256 Credential=ID/20260101/eu-west-1/dynamodb
 fn headers(pairs: &[(&'static str, &str)]) -> HeaderMap {
     let mut all = HeaderMap::new();
     for (name, value) in pairs {
-        all.append(*name, value.parse().expect("a header's value"));
+        all.append(*name, value.as_bytes().try_into().expect("a header's value"));
     }
     all
 }

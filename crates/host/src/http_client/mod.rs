@@ -167,7 +167,8 @@ impl Connection {
     ) -> Result<Answer, SendError> {
         let mut request = Request::builder().method(method).uri(target).header(HOST, &self.host);
         for (name, value) in headers {
-            request = request.header(*name, *value);
+            // A content type may have letters outside ASCII, which `http` accepts only as bytes.
+            request = request.header(*name, value.as_bytes());
         }
         if let Some(authorization) = &self.authorization {
             request = request.header(AUTHORIZATION, authorization);

@@ -199,7 +199,7 @@ fn the_command_line_writes_under_conditions_and_backs_up_every_type() {
     let written: Value = serde_json::from_str(&torc("put strong k one --if-absent --json")).expect("JSON");
     refused(&cluster, 0, "put strong k two --if-absent", "precondition_failed");
     torc(&format!(
-        "put strong k two --content-type text/x --ttl 600 --if-match {}",
+        "put strong k two --content-type text/x;name=é --ttl 600 --if-match {}",
         written["revision"]
     ));
     refused(
@@ -261,7 +261,10 @@ fn the_command_line_writes_under_conditions_and_backs_up_every_type() {
         assert!(old.call(line) == new.call(line), "{line}");
     }
     assert!(matches!(new.call("TTL k"), Reply::Integer(500..=600)));
-    assert_eq!(cluster[0].get("/v1/kv/copy/k").header("content-type"), Some("text/x"));
+    assert_eq!(
+        cluster[0].get("/v1/kv/copy/k").header("content-type"),
+        Some("text/x;name=é")
+    );
 }
 
 #[test]

@@ -333,7 +333,7 @@ fn value(item: &Item<'_>) -> Result<Value, Problem> {
         .decode(text)
         .map_err(|error| Problem::bad_request(format!("'value' is not standard base64 with padding: {error}")))?;
     let content_type = item.content_type.as_deref().unwrap_or_default();
-    if HeaderValue::from_str(content_type).is_err() {
+    if HeaderValue::from_bytes(content_type.as_bytes()).is_err() {
         return Err(Problem::bad_request("'content_type' is not a legal header value"));
     }
     if let Some(seconds) = item.ttl.filter(|seconds| !(1..=TTL_SECONDS_MAX).contains(seconds)) {

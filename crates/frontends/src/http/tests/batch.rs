@@ -43,6 +43,18 @@ fn operations_on_one_key_run_in_order_and_each_has_its_result() {
 }
 
 #[test]
+fn a_content_type_may_have_letters_outside_ascii() {
+    let mut server = Server::new();
+    let content_type = "text/plain; name=\"é\"";
+    let body = json!({ "operations": [
+        { "op": "put", "bucket": "default", "key": "k", "value": "", "content_type": content_type },
+        { "op": "get", "bucket": "default", "key": "k" },
+    ] });
+    let results = ask(&mut server, &body);
+    assert_eq!(results[1]["siblings"][0]["content_type"], content_type, "{results}");
+}
+
+#[test]
 fn what_is_wrong_with_one_operation_is_its_own_result() {
     let mut server = Server::new();
     let long = "k".repeat(2_049);
