@@ -26,15 +26,18 @@ jobs:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
-      # A check that can't run fails in CI. Some tests mount disks and make namespaces, which takes root, and cargo-deny
-      # and mdBook come from conda-forge.
+      # A check that can't run fails in CI. Some tests mount disks and make namespaces, which takes root, and Python,
+      # Node.js, cargo-deny and mdBook come from conda-forge.
       - name: Check
         run: |
           docker run --rm --entrypoint cat mambaorg/micromamba:2 /bin/micromamba > "$RUNNER_TEMP/micromamba"
           chmod +x "$RUNNER_TEMP/micromamba"
           docker run --rm --init --privileged --shm-size 2g --volume "$PWD:/src" --workdir /src \
             --volume "$RUNNER_TEMP/micromamba:/usr/local/bin/micromamba" --env CI rust:1-bookworm \
-            sh -c "git config --global safe.directory /src && rustup component add clippy rustfmt && $COMMAND"
+            sh -ec "git config --global safe.directory /src
+              rustup component add clippy rustfmt
+              micromamba create --yes --quiet --prefix /opt/checks --channel conda-forge python=3.15 nodejs=26
+              PATH=/opt/checks/bin:\$PATH $COMMAND"
 
   # The README's commands, with nothing but Rust and a C compiler.
   macos:
