@@ -3,7 +3,9 @@
 use std::ffi::c_long;
 
 use mimalloc::MiMalloc;
-use mimalloc::sys::{mi_option_arena_purge_mult, mi_option_purge_delay, mi_option_set_default, mi_option_t};
+use mimalloc::sys::{
+    mi_option_allow_thp, mi_option_arena_purge_mult, mi_option_purge_delay, mi_option_set_default, mi_option_t,
+};
 
 /// A node whose setting `memory_max` is below this counts as small.
 const MEMORY_BYTES_MIN: u64 = 1 << 30;
@@ -17,6 +19,8 @@ static ALLOCATOR: MiMalloc = MiMalloc;
 pub fn tune(memory_max: u64) {
     // By default whole free pages stay resident for four times the delay.
     set_default(mi_option_arena_purge_mult, 1);
+    // By default free memory stays resident until a whole huge page is free. With 1, huge pages are used, and split.
+    set_default(mi_option_allow_thp, 1);
     if memory_max < MEMORY_BYTES_MIN {
         set_default(mi_option_purge_delay, PURGE_DELAY_MS);
         #[cfg(target_os = "linux")]
