@@ -132,12 +132,15 @@ impl Session {
         }
     }
 
-    /// Returns to the state of a new connection, for RESET.
+    /// Returns to the state of a new connection, for RESET. The counts of what the client has done stay.
     pub(crate) fn reset(&mut self) {
         self.flush_counts();
         let fresh = Self::new(self.id, std::mem::take(&mut self.address), Arc::clone(&self.shared));
         *self = Self {
+            commands: self.commands,
+            last_command: self.last_command,
             steps: self.steps,
+            lead_bytes: self.lead_bytes,
             ..fresh
         };
     }

@@ -104,6 +104,10 @@ fn client_list_tells_what_each_client_has_sent_and_when() {
         let line = list.lines().find(|line| line.ends_with("cmd=hgetall tot-cmds=7"));
         !line.unwrap_or_else(|| panic!("{list}")).contains("=0 cmd")
     });
+    // `torc top` takes differences of this count, so it must never fall.
+    busy.call("RESET");
+    let list = operator.call("CLIENT LIST").text();
+    assert!(list.contains("cmd=reset tot-cmds=8"), "{list}");
 }
 
 #[test]
