@@ -37,6 +37,8 @@ fn flushed(tested: Tested) -> Tested {
 
 fn upgraded(mut tested: Tested) -> Tested {
     tested.store.allow_newest_format();
+    // The format rises with the next commit that reaches the log. This one deletes a record that is not there.
+    tested.run([commit([write(key(1_000_000), None)], Durability::Synced)]);
     let dir = tested.dir.options.dir.clone();
     tested.until(|store| torc_store::format_of(&dir) == Some(9) && store.stats().unconverted_bytes == 0);
     tested
