@@ -21,8 +21,8 @@ pub fn check(root: &Path) -> anyhow::Result<String> {
         check
             .env("CARGO_ENCODED_RUSTFLAGS", "-Dwarnings")
             .env("CARGO_INCREMENTAL", "0");
-        // Compiling the C of dependencies would take Apple's SDK.
-        for tool in ["CC", "AR"] {
+        // Compiling the C and C++ of dependencies would take Apple's SDK.
+        for tool in ["CC", "CXX", "AR"] {
             check.env(format!("{tool}_{}", TARGET.replace('-', "_")), "true");
         }
         children::run_aside(&mut check, &folder.join("output.txt"), STEP_TIME_MAX)?;
