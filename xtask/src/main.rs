@@ -29,7 +29,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::{Parser, Subcommand};
-// Cargo warns of a dependency that no code names.
+// This import only keeps cargo from warning that the dependency is unused.
 use torc_features as _;
 
 /// No task of this project takes longer than a day.

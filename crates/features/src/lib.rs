@@ -4,7 +4,7 @@
 //! features differ. This crate depends on the libraries that turn such features on, and the tests of every other crate
 //! depend on it. It is no part of `torc`. `cargo xtask ci shared-builds` names any library that is missing here.
 
-// Cargo warns of a dependency that no code names.
+// These imports only keep cargo from warning that the dependencies are unused.
 use {
     base64 as _, bytes as _, clap as _, csv as _, getrandom as _, hashbrown as _, hdrhistogram as _, hyper as _,
     hyper_util as _, lsm_tree as _, num_traits as _, object_store as _, postcard as _, prost as _, rcgen as _,

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::ExitCode;
 use std::time::Instant;
 
-// Cargo warns of a dependency that no code names.
+// This import only keeps cargo from warning that the dependency is unused.
 #[cfg(feature = "default")]
 use torc_features as _;
 use torc_sim::coverage::Situation;
