@@ -7,7 +7,7 @@ use super::node::Client;
 use torc_core::access::Rights;
 
 use crate::resp::connection::Connection;
-use crate::resp::pubsub::channels::{Channels, SubscriptionKind};
+use crate::resp::pubsub::channels::{Channels, SHORT_INBOX_BYTES, SubscriptionKind};
 use crate::resp::pubsub::subscriber::Subscriber;
 
 pub(super) fn two_clients(in_flight_bytes_max: usize) -> (Arc<Channels>, [Client; 2]) {
@@ -46,6 +46,20 @@ fn each_kind_of_subscription_hears_its_own_messages() {
     );
     listener.script("RESET => +RESET\nGET k => $-1");
     speaker.script("PUBLISH c a => :0\nPUBSUB CHANNELS => *0");
+}
+
+/// The server makes a publisher wait once its lead is too large. A pool that sends RESET after each use must not
+/// escape that.
+#[test]
+fn a_publisher_keeps_its_lead_over_slow_subscribers_through_reset() {
+    let (_, [mut listener, mut speaker]) = two_clients(usize::MAX);
+    listener.ask("SUBSCRIBE c");
+    let text = "m".repeat(SHORT_INBOX_BYTES);
+    speaker.script(&format!("PUBLISH c {text} => :1\nPUBLISH c {text} => :1"));
+    let lead_bytes = *speaker.connection.lead_bytes();
+    assert!(lead_bytes >= text.len());
+    speaker.script("RESET => +RESET");
+    assert_eq!(*speaker.connection.lead_bytes(), lead_bytes);
 }
 
 #[test]
