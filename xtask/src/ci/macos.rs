@@ -21,7 +21,8 @@ pub fn check(root: &Path) -> anyhow::Result<String> {
         check
             .env("CARGO_ENCODED_RUSTFLAGS", "-Dwarnings")
             .env("CARGO_INCREMENTAL", "0");
-        // Compiling the C and C++ of dependencies would take Apple's SDK.
+        // Compiling the C of dependencies would take Apple's SDK. Build scripts take `true` for Microsoft's compiler,
+        // with which mimalloc is compiled as C++.
         for tool in ["CC", "CXX", "AR"] {
             check.env(format!("{tool}_{}", TARGET.replace('-', "_")), "true");
         }
