@@ -32,14 +32,17 @@ jobs:
           grep --line-regexp --fixed-strings "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml
           grep --line-regexp --fixed-strings "## ${GITHUB_REF_NAME#v}" CHANGELOG.md
 
-      # On Debian 12, because a newer glibc would keep the program from older systems. The checks make namespaces.
+      # On Debian 12, because a newer glibc would keep the program from older systems. The checks make namespaces,
+      # and take their Python from conda-forge.
       - name: Build and check
         run: |
           docker run --rm --entrypoint cat mambaorg/micromamba:2 /bin/micromamba > "$RUNNER_TEMP/micromamba"
           chmod +x "$RUNNER_TEMP/micromamba"
           docker run --rm --privileged --volume "$PWD:/src" --workdir /src \
             --volume "$RUNNER_TEMP/micromamba:/usr/local/bin/micromamba" rust:1-bookworm \
-            sh -c 'git config --global safe.directory /src && cargo xtask dist --check --strict'
+            sh -ec "git config --global safe.directory /src
+              micromamba create --yes --quiet --prefix /opt/checks --channel conda-forge python=3.15
+              PATH=/opt/checks/bin:\$PATH cargo xtask dist --check --strict"
 
       - name: Start the Compose file on a real engine
         env:

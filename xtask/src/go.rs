@@ -6,16 +6,13 @@ use std::time::Duration;
 
 use anyhow::ensure;
 
-use crate::{children, packages};
+use crate::children;
+use crate::packages::toolchains;
 
 const BUILD_TIME_MAX: Duration = Duration::from_secs(20 * 60);
 
-pub fn ensure() -> anyhow::Result<()> {
-    packages::ensure_all(&[("go", "golang-go")])
-}
-
 pub fn check_format(sources: &Path) -> anyhow::Result<()> {
-    ensure()?;
+    toolchains::require_go()?;
     let unformatted = children::said(Command::new("gofmt").arg("-l").arg(sources))?;
     ensure!(unformatted.is_empty(), "run gofmt on {unformatted}");
     Ok(())

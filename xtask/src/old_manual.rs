@@ -24,8 +24,8 @@ pub struct Options {
 
 /// Returns the counts of lines.
 pub fn run(root: &Path, options: &Options) -> anyhow::Result<String> {
+    packages::toolchains::require_python()?;
     packages::ensure_all(&[
-        ("python3", "python3"),
         ("curl", "curl"),
         ("ip", "iproute2"),
         ("jq", "jq"),

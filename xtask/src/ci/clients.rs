@@ -27,10 +27,6 @@ const PROGRAMS: &[Program] = &[
         package: "curl",
     },
     Program {
-        command: "python3",
-        package: "python3",
-    },
-    Program {
         command: "strace",
         package: "strace",
     },

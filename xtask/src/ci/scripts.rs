@@ -6,7 +6,7 @@ use std::process::Command;
 
 use super::aside::STEP_TIME_MAX;
 use crate::children;
-use crate::packages::{Program, ensure, from_npm, from_pypi};
+use crate::packages::{ensure_all, from_npm, from_pypi, toolchains};
 
 const RUFF: &str = "ruff==0.17.9";
 const ESLINT: &str = "eslint@10.17.0\n@eslint/js@10.0.1";
@@ -23,13 +23,7 @@ const SHELL_SCRIPTS: [&str; 6] = [
 
 pub fn lint(root: &Path) -> anyhow::Result<String> {
     let folder = root.join("target/linters");
-    let needed = [
-        ("python3", "python3"),
-        ("node", "nodejs"),
-        ("npm", "npm"),
-        ("shellcheck", "shellcheck"),
-    ];
-    ensure(&needed.map(|(command, package)| Program { command, package }))?;
+    ensure_all(&[("shellcheck", "shellcheck")])?;
     from_pypi(&folder.join("python"), RUFF)?;
     from_npm(&folder.join("node"), &node_tools()?)?;
     let run = |place: &str, command: &mut Command| {
@@ -65,6 +59,7 @@ pub fn lint(root: &Path) -> anyhow::Result<String> {
 
 /// `tsc` is a native program in an optional package for each platform. `from_npm` omits those unless they are named.
 fn node_tools() -> anyhow::Result<String> {
+    toolchains::require_node()?;
     let platform = children::said(Command::new("node").args(["--print", "`${process.platform}-${process.arch}`"]))?;
     Ok(format!(
         "{ESLINT}\ntypescript@{TYPESCRIPT_VERSION}\n@typescript/typescript-{platform}@{TYPESCRIPT_VERSION}"

@@ -13,8 +13,8 @@ use clap::builder::PossibleValuesParser;
 
 use super::{BUILD_TIME_MAX, Options, read, stage};
 use crate::base::not_run::NotRun;
-use crate::packages::tools;
 use crate::packages::tools::Tool::{self, Conda, Debian, Exact};
+use crate::packages::{toolchains, tools};
 use crate::{children, previous_release};
 
 const CHECK_TIME_MAX: Duration = Duration::from_secs(20 * 60);
@@ -24,7 +24,7 @@ const CHART_WITHOUT_ROLLOUT: &str = "5f49f4f730d198bedd931a5baed8e46a09a85a9c";
 /// The check that upgrades from the previous release's chart, whose rollout runs already.
 const UPGRADE_WITH_ROLLOUT: &str = "upgrade-1.34-rollout";
 
-const FOR_ALL: &[Tool] = &[Debian("python3", "python3"), Debian("ip", "iproute2")];
+const FOR_ALL: &[Tool] = &[Debian("ip", "iproute2")];
 const CURL: Tool = Debian("curl", "curl");
 const REDIS_CLI: Tool = Debian("redis-cli", "redis-tools");
 const SKOPEO: Tool = Debian("skopeo", "skopeo");
@@ -107,6 +107,7 @@ pub fn run(root: &Path, artifacts: &Path, options: &Options) -> anyhow::Result<S
 /// Gives the check's `PATH`, or says why it can't run here.
 fn prepare(root: &Path, tools: &[Tool]) -> anyhow::Result<OsString> {
     read(Command::new("unshare").args(NAMESPACES).arg("true")).context("only root can make its namespaces")?;
+    toolchains::require_python()?;
     tools::provide(root, FOR_ALL.iter().chain(tools).copied())
 }
 

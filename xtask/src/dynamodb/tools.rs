@@ -6,8 +6,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 
-use crate::packages::{self, ensure_all};
-use crate::{children, go, server};
+use crate::{children, go, packages, server};
 
 const BUILD_TIME_MAX: Duration = Duration::from_secs(20 * 60);
 /// Variables that could name an account, another endpoint or a proxy begin like this.
@@ -46,7 +45,6 @@ impl Tools {
     pub fn install(root: &Path) -> anyhow::Result<Self> {
         let sources = root.join("xtask/dynamodb");
         let folder = root.join("target/dynamodb");
-        ensure_all(&[("python3", "python3"), ("node", "nodejs"), ("npm", "npm")])?;
         let list = |name: &str| std::fs::read_to_string(sources.join(name));
         packages::from_pypi(&folder.join("python"), &list("pypi.txt")?)?;
         packages::from_npm(&folder.join("node"), &list("npm.txt")?)?;
@@ -101,7 +99,6 @@ impl Tools {
 
     /// Lints and builds a program in Java, and runs it.
     pub fn java(&self, class: &str) -> anyhow::Result<Command> {
-        ensure_all(&[("javac", "default-jdk-headless"), ("mvn", "maven")])?;
         let sources = self.sources.join("clients/java");
         let built = self.folder.join("java");
         packages::from_maven(&built, &sources)?;

@@ -156,12 +156,6 @@ impl Programs {
     fn build_clients(&self) -> anyhow::Result<()> {
         let sources = self.sources.join("clients");
         let built = self.folder.join("java").display().to_string();
-        packages::ensure_all(&[
-            ("node", "nodejs"),
-            ("npm", "npm"),
-            ("javac", "default-jdk-headless"),
-            ("mvn", "maven"),
-        ])?;
         packages::from_npm(
             &self.folder.join("node"),
             &std::fs::read_to_string(sources.join("npm.txt"))?,
@@ -196,7 +190,6 @@ impl Programs {
     /// Runs a program in an empty folder of its own, which keeps its logs.
     fn python(&self, program: &str, arguments: &str, needed: &[Tool]) -> anyhow::Result<()> {
         let python = self.folder.join("python");
-        packages::ensure_all(&[("python3", "python3")])?;
         packages::from_pypi(&python, &std::fs::read_to_string(self.sources.join("pypi.txt"))?)?;
         let mut command = Command::new(python.join("bin/python3"));
         command.args(["-u", "-B"]).arg(self.sources.join(program));

@@ -7,6 +7,7 @@ use anyhow::{Context, ensure};
 use serde::Deserialize;
 
 use super::{PROGRAM_TIME_MAX, Programs};
+use crate::packages::toolchains;
 use crate::{children, go, server};
 
 const MODULE: &str = "k8s.io/apiserver@v0.38.0";
@@ -65,7 +66,7 @@ fn copy_module(programs: &Programs) -> anyhow::Result<PathBuf> {
     if copy.exists() {
         return Ok(copy);
     }
-    go::ensure()?;
+    toolchains::require_go()?;
     let mut download = Command::new("go");
     download
         .current_dir(&programs.folder)

@@ -8,19 +8,12 @@ use std::time::Duration;
 use anyhow::ensure;
 
 use crate::children;
-use crate::packages::{self, ensure_all};
+use crate::packages::{self, ensure_all, toolchains};
 use crate::server;
 
 const BUILD_TIME_MAX: Duration = Duration::from_secs(600);
 /// Commands, and the Debian packages that have them.
-const FOR_ALL: &[(&str, &str)] = &[
-    ("python3", "python3"),
-    ("node", "nodejs"),
-    ("npm", "npm"),
-    ("redis-cli", "redis-tools"),
-];
-const FOR_GO: &[(&str, &str)] = &[("go", "golang-go")];
-const FOR_JAVA: &[(&str, &str)] = &[("javac", "default-jdk-headless"), ("mvn", "maven")];
+const FOR_ALL: &[(&str, &str)] = &[("redis-cli", "redis-tools")];
 const FOR_FAILOVER: &[(&str, &str)] = &[
     ("sidekiq", "ruby-sidekiq"),
     ("rubocop", "rubocop"),
@@ -90,7 +83,7 @@ impl Tools {
 
     /// Lints and builds a `main.go`.
     pub fn build_go(&self, program: &str) -> anyhow::Result<()> {
-        ensure_all(FOR_GO)?;
+        toolchains::require_go()?;
         self.run_in(".", "gofmt", &["-l", "."])?;
         ensure!(
             std::fs::read(self.folder.join("build.txt"))?.is_empty(),
@@ -108,7 +101,6 @@ impl Tools {
 
     /// Lints and builds it, with the libraries that the `pom.xml` in `place` names.
     pub fn build_java(&self, program: &str, place: &str) -> anyhow::Result<()> {
-        ensure_all(FOR_JAVA)?;
         let built = self.built(program);
         packages::from_maven(Path::new(&built), &self.sources.join(place))?;
         let libraries = format!("{built}/*");

@@ -1,6 +1,7 @@
 //! Programs that tasks need: present, installed from Debian, PyPI, npm, Maven Central or conda-forge, or asked for
 //! in plain words.
 
+pub mod toolchains;
 pub mod tools;
 
 use std::path::{Path, PathBuf};
@@ -13,10 +14,6 @@ use crate::base::not_run::NotRun;
 use crate::children;
 
 const INSTALL_TIME_MAX: Duration = Duration::from_secs(600);
-/// The oldest releases that the checks' programs are written for. Each `go.mod` names Go's, and `xtask/pom.xml` those
-/// of Java and Maven.
-const PYTHON_MIN: &str = include_str!("../../../.python-version");
-const NODE_MIN: &str = "26";
 
 /// A program and the Debian package that has it.
 #[derive(Debug, Clone, Copy)]
@@ -85,7 +82,7 @@ pub fn install(packages: &[&str]) -> anyhow::Result<()> {
 
 /// Makes `folder` a virtual environment with the listed packages.
 pub fn from_pypi(folder: &Path, list: &str) -> anyhow::Result<()> {
-    let python = require("python3", PYTHON_MIN.trim())?;
+    let python = toolchains::require_python()?;
     // An environment keeps the interpreter that made it, so another interpreter needs a new one.
     unless_installed(folder, &format!("{python}\n{list}"), || {
         let make = || {
@@ -106,7 +103,7 @@ pub fn from_pypi(folder: &Path, list: &str) -> anyhow::Result<()> {
 
 /// Puts the listed packages into `folder/node_modules`, and runs none of their scripts.
 pub fn from_npm(folder: &Path, list: &str) -> anyhow::Result<()> {
-    require("node", NODE_MIN)?;
+    toolchains::require_node()?;
     unless_installed(folder, list, || {
         std::fs::create_dir_all(folder)?;
         let mut npm = Command::new("npm");
@@ -118,6 +115,7 @@ pub fn from_npm(folder: &Path, list: &str) -> anyhow::Result<()> {
 
 /// Makes `folder` hold the libraries that the `pom.xml` in `sources` names, and no other versions of them.
 pub fn from_maven(folder: &Path, sources: &Path) -> anyhow::Result<()> {
+    toolchains::require_java()?;
     unless_installed(folder, &std::fs::read_to_string(sources.join("pom.xml"))?, || {
         if folder.exists() {
             std::fs::remove_dir_all(folder)?;
@@ -144,20 +142,6 @@ pub fn from_conda_forge(root: &Path, package: &str, wanted: &str) -> anyhow::Res
         children::run(create.arg(&folder).arg(package), INSTALL_TIME_MAX)?;
     }
     Ok(folder)
-}
-
-/// Gives what `command --version` says, unless that is older than `oldest`.
-fn require(command: &str, oldest: &str) -> anyhow::Result<String> {
-    let found = children::said(Command::new(command).arg("--version"))?;
-    if version_numbers(&found) < version_numbers(oldest) {
-        bail!("`{command}` is {found}, but the checks need {oldest} or newer: put one first on the path");
-    }
-    Ok(found)
-}
-
-fn version_numbers(text: &str) -> Vec<u32> {
-    let parts = text.split(|letter: char| !letter.is_ascii_digit());
-    parts.filter_map(|part| part.parse().ok()).collect()
 }
 
 fn unless_installed(folder: &Path, list: &str, install: impl FnOnce() -> anyhow::Result<()>) -> anyhow::Result<()> {
@@ -314,14 +298,6 @@ mod tests {
         let (lines, stanzas) = source_archives(folder.path()).expect("there are sources");
         assert_eq!(lines, "deb-src [a=b] http://h/d s main\n");
         assert_eq!(stanzas, "Types: deb-src\nURIs: http://h/d\nSuites: s\n\n");
-    }
-
-    #[test]
-    fn versions_are_compared_by_their_numbers() {
-        assert!(version_numbers("Python 3.9.18") < version_numbers("3.15"));
-        assert!(version_numbers("Python 3.15.0") >= version_numbers("3.15"));
-        assert!(version_numbers("v18.20.4") < version_numbers("26"));
-        assert!(version_numbers("v26.0.0") >= version_numbers("26"));
     }
 
     #[test]
