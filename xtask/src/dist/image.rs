@@ -103,7 +103,7 @@ fn make_layer(release: &Release, archive: &Path) -> anyhow::Result<()> {
     stage::write(&top.join("etc/ssl/certs/ca-certificates.crt"), root_certificates()?)?;
 
     let mut packages = BTreeSet::from(["ca-certificates".to_owned()]);
-    for library in libraries(&read(Command::new("ldd").arg(top.join("usr/bin/torc")))?)? {
+    for library in libraries(&list_libraries(&top.join("usr/bin/torc"))?)? {
         take(&top, library)?;
         packages.insert(package_of(library)?);
     }
@@ -131,7 +131,17 @@ fn take(top: &Path, path: &str) -> anyhow::Result<()> {
     stage::copy(Path::new(path), &top.join(path.trim_start_matches('/')))
 }
 
-/// The files that `ldd` names.
+/// Lists a program's libraries as `ldd` does, but from the loader's default folders, which are all that it searches in
+/// the image. This machine's cache or `LD_LIBRARY_PATH` may name others, such as those of a newer GCC.
+fn list_libraries(program: &Path) -> anyhow::Result<String> {
+    let listing = read(Command::new("ldd").arg(program))?;
+    let mut first_words = listing.lines().filter_map(|line| line.split_whitespace().next());
+    let loader = first_words.find(|word| word.starts_with('/'));
+    let mut list = Command::new(loader.with_context(|| format!("`ldd` names no loader:\n{listing}"))?);
+    read(list.env_clear().args(["--inhibit-cache", "--list"]).arg(program))
+}
+
+/// The files that such a listing names.
 fn libraries(listing: &str) -> anyhow::Result<Vec<&str>> {
     ensure!(!listing.contains("not found"), "`torc` lacks a library:\n{listing}");
     Ok(listing
