@@ -189,7 +189,14 @@ fn leave_long_answers_unread(top: &'static str) {
         client.send_raw(&gets).expect("a pipeline is taken");
     }
     eventually("reads find no memory", Duration::from_secs(60), || {
+        // The node's thread once read all these values from the log itself, and served nobody else for many seconds.
+        let before_us = node.thread_us();
         let metrics = node.get("/metrics").text();
+        let waited_ms = (node.thread_us() - before_us) / 1_000;
+        assert!(
+            waited_ms < 2_000,
+            "a probe waited for {waited_ms} ms of the node's work"
+        );
         let mut shed = metrics.lines().filter(|line| line.starts_with("torc_shed_total"));
         shed.any(|line| line.rsplit(' ').next().and_then(|count| count.parse().ok()) > Some(1_000.0))
     });

@@ -4,12 +4,15 @@ use std::fs::File;
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::FileExt;
 
+/// Copying, checking and decompressing a longer value may take as long as a wait for the disk.
+const QUICK_BYTES_MAX: u32 = 16 << 10;
+
 /// When a read may wait for the disk. One that may not fails with [`ErrorKind::WouldBlock`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Wait {
     Always,
     /// The read may wait only if it can't be known beforehand whether it will: on file systems without `RWF_NOWAIT`,
-    /// and in the reads that `lsm-tree` does itself.
+    /// and in the reads that `lsm-tree` does itself. Reads of long values count as such reads.
     IfUnknown,
     Never,
 }
@@ -21,6 +24,14 @@ impl Wait {
             Self::Always | Self::IfUnknown => Ok(()),
             Self::Never => Err(ErrorKind::WouldBlock.into()),
         }
+    }
+
+    /// Fails unless a value of this length may be read.
+    pub(crate) fn allow_value(self, bytes: u32) -> io::Result<()> {
+        if bytes > QUICK_BYTES_MAX {
+            self.allow_unknown()?;
+        }
+        Ok(())
     }
 }
 

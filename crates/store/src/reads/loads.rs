@@ -235,7 +235,7 @@ mod tests {
     use torc_core::base::time::Hlc;
 
     use super::*;
-    use crate::commit::testing::new_log;
+    use crate::commit::testing::{new_log, new_log_in};
 
     #[test]
     fn the_load_of_an_outline_answers_no_get_and_fills_the_cache_only_with_a_short_record() {
@@ -269,6 +269,24 @@ mod tests {
         assert_eq!(loaded(u64::from(PROBE_EVERY)), 1);
         loaded(500);
         assert_eq!(loaded(100), 100);
+    }
+
+    /// The node's thread read values of any length from the log, and pipelines of such reads held it for seconds.
+    #[test]
+    fn a_long_record_in_the_log_is_left_to_a_loader_once_reads_are_slow() {
+        // The usual folder may be in memory, where the lack of `RWF_NOWAIT` leaves any record to a loader.
+        let program = std::env::current_exe().expect("a path");
+        let on_disk = tempfile::tempdir_in(program.with_file_name("")).expect("writable");
+        let (_dir, shared, mut writer) = new_log_in(on_disk);
+        let key = RecordKey::new(BucketId(2), 1, b"k", b"");
+        let record = Record::plain(vec![1; 1 << 20].into());
+        let encode = |stored: &mut Vec<u8>| codec::encode_into(&record, stored);
+        let written = writer.write_now(|batch| batch.store(key.as_bytes(), encode));
+        written.expect("written");
+        (0..100).for_each(|_| shared.read_latency.record(Duration::from_millis(1)));
+        assert!(InlineLoads::default().load(&shared, &key, Depth::Whole).is_none());
+        let loaded = load(&shared, &key, Depth::Whole, Wait::Always).map(|loaded| loaded.record);
+        assert!(loaded == Ok(Some(record.into())));
     }
 
     #[test]

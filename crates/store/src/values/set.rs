@@ -9,9 +9,6 @@ use crate::disk::page_cache::Wait;
 use crate::values::file::ValueFile;
 use crate::values::pointer::Pointer;
 
-/// A longer value takes too long to decompress for a thread that must not wait.
-const QUICK_BYTES_MAX: u32 = 16 << 10;
-
 /// In order. Their ranges begin at 0, and have no gaps.
 #[derive(Clone, Default)]
 pub(crate) struct ValueSet(pub Arc<[Arc<ValueFile>]>);
@@ -41,9 +38,7 @@ impl ValueSet {
 
     /// Reads the value of a *name* (storage key). It is damaged if the error's kind is `InvalidData`.
     pub(crate) fn read(&self, name: &[u8], pointer: &Pointer<'_>, wait: Wait) -> io::Result<Vec<u8>> {
-        if pointer.bytes > QUICK_BYTES_MAX {
-            wait.allow_unknown()?;
-        }
+        wait.allow_value(pointer.bytes)?;
         let file = self.file_of(pointer.number);
         let file = file.ok_or_else(|| damaged("a record points beyond the value files"))?;
         file.read(name, pointer, wait)

@@ -159,6 +159,7 @@ impl Segment {
 
     /// Reads a value in its stored form; `None` if the name was removed.
     pub(crate) fn read(&self, extent: Extent, wait: Wait) -> io::Result<Option<Bytes>> {
+        wait.allow_value(extent.bytes)?;
         let mut stored = vec![0; extent.bytes as usize];
         self.read_into(extent, &mut stored, wait)?;
         if let Some(sum) = extent.sum {

@@ -85,6 +85,13 @@ impl Node {
         self.plain.pid().expect("the node runs")
     }
 
+    /// The CPU time of the node's own thread so far, in microseconds.
+    pub fn thread_us(&self) -> u64 {
+        let text = std::fs::read_to_string(format!("/proc/{0}/task/{0}/schedstat", self.pid())).expect("the node runs");
+        let ns = text.split(' ').next().and_then(|ns| ns.parse::<u64>().ok());
+        ns.expect("a number") / 1_000
+    }
+
     pub fn http_address(&self) -> String {
         self.plain.http_address()
     }

@@ -72,16 +72,6 @@ fn stall_watchers(node: &Node, _: usize) -> usize {
     (0..300).filter(|_round| writer.post("kv/put", &put).0 == 200).count()
 }
 
-/// The CPU time of a node's own thread so far, in microseconds.
-fn thread_us(node: &Node) -> u64 {
-    let text = std::fs::read_to_string(format!("/proc/{0}/task/{0}/schedstat", node.pid())).expect("the node runs");
-    text.split(' ')
-        .next()
-        .and_then(|ns| ns.parse::<u64>().ok())
-        .expect("a number")
-        / 1_000
-}
-
 fn terms(cluster: &Cluster) -> Vec<Value> {
     cluster[0]
         .groups()
@@ -111,14 +101,14 @@ fn light_client(cluster: &Cluster) -> (Vec<u64>, usize) {
     let began = Instant::now();
     while began.elapsed() < RUN_TIME {
         for request in &mut requests {
-            let before = Vec::from_iter(cluster.nodes.iter().map(thread_us));
+            let before = Vec::from_iter(cluster.nodes.iter().map(Node::thread_us));
             errors += usize::from(!request());
             waits.extend(
                 cluster
                     .nodes
                     .iter()
                     .zip(before)
-                    .map(|(node, before)| thread_us(node) - before)
+                    .map(|(node, before)| node.thread_us() - before)
                     .max(),
             );
         }
