@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use torc_core::base::random::Random;
 
-use crate::harness::{Cluster, Http, Node, Settings, eventually};
+use crate::harness::{Cluster, Http, Node, Reply, Settings, eventually};
 
 const MEMORY_MAX: usize = 32 << 20;
 const PROMISED_BYTES: usize = MEMORY_MAX + (150 << 20);
@@ -189,18 +189,53 @@ fn leave_long_answers_unread(top: &'static str) {
         client.send_raw(&gets).expect("a pipeline is taken");
     }
     eventually("reads find no memory", Duration::from_secs(60), || {
-        // The node's thread once read all these values from the log itself, and served nobody else for many seconds.
-        let before_us = node.thread_us();
-        let metrics = node.get("/metrics").text();
-        let waited_ms = (node.thread_us() - before_us) / 1_000;
-        assert!(
-            waited_ms < 2_000,
-            "a probe waited for {waited_ms} ms of the node's work"
-        );
+        let metrics = metrics_without_a_long_wait(node);
         let mut shed = metrics.lines().filter(|line| line.starts_with("torc_shed_total"));
         shed.any(|line| line.rsplit(' ').next().and_then(|count| count.parse().ok()) > Some(1_000.0))
     });
     let peak = status_bytes(node.pid(), "VmHWM:");
     println!("{} MiB at the peak", peak >> 20);
     assert!(peak <= PROMISED_BYTES, "the node took {} MiB", peak >> 20);
+}
+
+/// Each replica's thread read the whole hash for each command, and served nobody else for seconds.
+#[test]
+#[ignore = "slow: cargo xtask ci slow-tests"]
+fn pipelines_that_read_long_hashes_hold_up_no_replica() {
+    let cluster = three_small_nodes();
+    let long = value(0).repeat(125);
+    let mut writer = cluster[0].resp();
+    let mut reads = Vec::new();
+    for key in 0..30 {
+        let key = format!("k{key}");
+        let added = writer.try_call(&[b"HSET", key.as_bytes(), b"f", &long]);
+        assert_eq!(added.expect("an answer"), Reply::Integer(1));
+        reads.extend(format!("HGETALL {key}\r\n").bytes());
+    }
+    let mut clients: Vec<_> = (0..200).map(|_| cluster[0].resp()).collect();
+    for client in &mut clients {
+        client.send_raw(&reads).expect("a pipeline is taken");
+    }
+    for _ in 0..20 {
+        for node in &cluster.nodes {
+            metrics_without_a_long_wait(node);
+            let peak = status_bytes(node.pid(), "VmHWM:");
+            assert!(peak <= PROMISED_BYTES, "{} took {} MiB", node.name, peak >> 20);
+        }
+        std::thread::sleep(Duration::from_millis(250));
+    }
+}
+
+/// Fails if the node's thread works for seconds before it answers, as it did when it read long values itself. CPU time
+/// counts, since a busy machine stretches the wall time.
+fn metrics_without_a_long_wait(node: &Node) -> String {
+    let before_us = node.thread_us();
+    let metrics = node.get("/metrics").text();
+    let waited_ms = (node.thread_us() - before_us) / 1_000;
+    assert!(
+        waited_ms < 2_000,
+        "{} worked for {waited_ms} ms before it answered",
+        node.name
+    );
+    metrics
 }

@@ -18,6 +18,7 @@ use torc_core::model::storage::{Direction, Scrubbed, StoreError};
 
 use crate::base::lock::lock;
 use crate::base::priority::yield_if_due;
+use crate::disk::page_cache::Allowance;
 use crate::metadata;
 use crate::tables::error::is_lost;
 use crate::tables::trees::Tables;
@@ -204,7 +205,14 @@ fn records(tables: &Tables, from: &[u8], bytes_max: u64) -> Result<Scrubbed, Sto
     let mut part = Scrubbed::default();
     let mut next = (!metadata::is_fact(from)).then(|| metadata::range().start);
     let mut at = from.to_vec();
-    for item in tables.scan(from, None, Direction::Forwards, Depth::Outline, |_| true) {
+    for item in tables.scan(
+        from,
+        None,
+        Direction::Forwards,
+        Depth::Outline,
+        Allowance::UNLIMITED,
+        |_| true,
+    ) {
         yield_if_due();
         let (name, stored) = match item {
             Ok(item) => item,

@@ -35,6 +35,20 @@ impl Wait {
     }
 }
 
+/// The bytes of records that a scan may still read. The node's thread leaves a longer scan to a reader thread.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Allowance(pub u64);
+
+impl Allowance {
+    pub(crate) const UNLIMITED: Self = Self(u64::MAX);
+
+    /// Counts a record before it is read. Fails with [`ErrorKind::WouldBlock`] if too little is left.
+    pub(crate) fn take(&mut self, bytes: u64) -> io::Result<()> {
+        self.0 = self.0.checked_sub(bytes).ok_or(ErrorKind::WouldBlock)?;
+        Ok(())
+    }
+}
+
 /// Fills `into` from `offset` on. A read that would have to wait still makes Linux fetch the pages, so the thread that
 /// repeats it waits less, and any number of reads can be under way without a thread for each.
 pub(crate) fn read_at(file: &File, into: &mut [u8], offset: u64, wait: Wait) -> io::Result<()> {

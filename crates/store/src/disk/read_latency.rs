@@ -1,6 +1,6 @@
 //! Estimates from the latency of recent reads whether cache misses are served from the page cache. Such a read is
 //! cheaper inline than two thread hops, but one that waits for the disk must not block the node's thread. The estimate
-//! is used only where the kernel can't tell whether a read would wait (see `page_cache`).
+//! is used only for long values, and where the kernel can't tell whether a read would wait (see `page_cache`).
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;

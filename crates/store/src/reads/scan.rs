@@ -20,6 +20,7 @@ use torc_core::model::summary::{Summarize, Summarizer};
 use crate::base::lock::lock;
 use crate::base::priority::yield_if_due;
 use crate::base::ranges::within_bucket;
+use crate::disk::page_cache::Allowance;
 use crate::shared::state::Shared;
 use crate::tables::entries::Stored;
 use crate::tables::trees::Entry;
@@ -43,6 +44,8 @@ pub(crate) struct Scan {
     in_tables: Box<dyn Iterator<Item = Entry> + Send>,
     direction: Direction,
     records_max: usize,
+    /// What may be read from the log. The tables have an allowance of their own.
+    allowance: Allowance,
     /// Where the next page begins, if the range was cut because the memtables hold more names than this page needs.
     rest: Option<Bytes>,
 }
@@ -54,6 +57,18 @@ impl Scan {
     }
 
     fn to_depth(range: Range, direction: Direction, records_max: usize, depth: Depth, shared: &Shared) -> Self {
+        Self::within(Allowance::UNLIMITED, range, direction, records_max, depth, shared)
+    }
+
+    /// A scan that fails with `Unreadable` before it exceeds `allowance` in the log or in the tables.
+    pub(crate) fn within(
+        allowance: Allowance,
+        range: Range,
+        direction: Direction,
+        records_max: usize,
+        depth: Depth,
+        shared: &Shared,
+    ) -> Self {
         let range = within_bucket(range);
         let unflushed = lock(&shared.unflushed);
         let newest = unflushed.newest_number();
@@ -88,16 +103,17 @@ impl Scan {
             Direction::Forwards => (&range.start, rest.as_deref().or(range.end.as_deref())),
             Direction::Backwards => (rest.as_ref().unwrap_or(&range.start), range.end.as_deref()),
         };
-        let in_tables = shared.tables.scan(start, end, direction, depth, is_current);
+        let in_tables = shared.tables.scan(start, end, direction, depth, allowance, is_current);
         if lock(&shared.unflushed).newest_number() != newest {
             // A segment has ended meanwhile, so the tables may hold a later commit than `in_log`. Start again.
-            return Self::to_depth(range.clone(), direction, records_max, depth, shared);
+            return Self::within(allowance, range.clone(), direction, records_max, depth, shared);
         }
         Self {
             in_log,
             in_tables: Box::new(in_tables),
             direction,
             records_max,
+            allowance,
             rest,
         }
     }
@@ -157,6 +173,8 @@ impl Scan {
                 let stored = if !found.extent.is_removal() && skips(name) {
                     Some(&[][..])
                 } else {
+                    let allowed = self.allowance.take(found.extent.bytes.into());
+                    allowed.map_err(|_| StoreError::Unreadable)?;
                     found.read_through(&mut window, later)?
                 };
                 if !visit(name, stored.map(Stored::Whole)) {

@@ -11,11 +11,12 @@ use torc_core::base::id::Token;
 use torc_core::base::limits::SORT_KEY_BYTES_MAX;
 use torc_core::model::causality::{Record, codec};
 use torc_core::model::key::RecordKey;
-use torc_core::model::outline::LONG_BYTES;
+use torc_core::model::outline::{Depth, LONG_BYTES};
 use torc_core::model::storage::{Direction, Kept, PageSize, Range, ScanPage};
 use torc_core::model::summary::{Detail, Summarize};
 
 use super::Store;
+use crate::disk::page_cache::Allowance;
 use crate::memory::name_list::{NAMES_MAX, NameList};
 use crate::reads::scan::Scan;
 use crate::tables::entries::Stored;
@@ -25,6 +26,9 @@ use crate::tables::entries::Stored;
 const INLINE_SCAN_RECORDS: u32 = NAMES_MAX as u32;
 /// A key with more bytes is not cached by a scan.
 const KEY_BYTES_MAX: usize = 64 << 10;
+/// A scan that needs more bytes goes to a reader too: pipelines of such scans would hold up the node's other clients.
+/// Any key that can be cached takes less.
+const INLINE_SCAN_ALLOWANCE: Allowance = Allowance(2 * KEY_BYTES_MAX as u64);
 /// So many fields of each key of a burst are prefetched. More would push one another out of the processor's cache.
 pub(super) const PREFETCHED_FIELDS_MAX: usize = 7;
 /// The records of a longer key are prefetched so many at a time, just before they are read.
@@ -82,7 +86,7 @@ pub(super) fn is_within_one_key(range: &Range) -> bool {
 }
 
 impl Store {
-    /// A page of a range within one key on disk; `None` if it has many records, or can't be read.
+    /// A page of a range within one key on disk; `None` if it has many records or bytes, or can't be read.
     pub(super) fn page_of_key(&mut self, range: &Range, size: PageSize) -> Option<ScanPage> {
         let whole_key = head_and_end(range);
         if let Some((head, end)) = &whole_key
@@ -102,10 +106,10 @@ impl Store {
         Some(page)
     }
 
-    /// Scans a few records. `None` if the caller wants more than those, or if they can't be read.
+    /// Scans a few records. `None` if the caller wants more than those, or if they are long or can't be read.
     pub(super) fn scan_inline(&mut self, range: &Range, direction: Direction, size: PageSize) -> Option<ScanPage> {
         let few = size.records_max.min(INLINE_SCAN_RECORDS);
-        let scan = Scan::new(range.clone(), direction, few as usize, &self.shared);
+        let scan = self.inline_scan_of(range, direction, few, Depth::Whole);
         let page = scan.page(size.bytes_max, &self.shared.tombstones_passed).ok()?;
         // A page that has ended before `few` records has met its bytes, as a longer scan would.
         let is_cut_short = page.next.is_some() && page.records.len() + page.damaged.len() >= few as usize;
@@ -119,7 +123,7 @@ impl Store {
             return None;
         }
         let mut records = Vec::new();
-        let scan = Scan::of_outlines(&ask.range, ask.records_max, &self.shared);
+        let scan = self.inline_scan_of(&ask.range, Direction::Forwards, ask.records_max, Depth::Outline);
         let keep = |name: &[u8], stored: Stored<'_>| records.push(short_record(name, stored));
         let summary = scan.summary(ask, &self.shared.tombstones_passed, keep).ok()?;
         self.cache_misses += 1;
@@ -132,6 +136,17 @@ impl Store {
             self.cache_key(&head, end, &page);
         }
         Some(summary)
+    }
+
+    fn inline_scan_of(&self, range: &Range, direction: Direction, records_max: u32, depth: Depth) -> Scan {
+        Scan::within(
+            INLINE_SCAN_ALLOWANCE,
+            range.clone(),
+            direction,
+            records_max as usize,
+            depth,
+            &self.shared,
+        )
     }
 
     fn cached_page(&self, head: &RecordKey, end: &[u8], size: PageSize) -> Option<ScanPage> {

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use lsm_tree::{InternalValue, Slice};
 use torc_core::model::outline::{Depth, Outline};
 
-use crate::disk::page_cache::Wait;
+use crate::disk::page_cache::{Allowance, Wait};
 use crate::tables::blob_files::{BlobFiles, Unread};
 use crate::tables::blob_pointer;
 use crate::tables::runs::TreeSnapshot;
@@ -39,6 +39,7 @@ pub(super) struct Entries<I> {
     ahead: VecDeque<lsm_tree::Result<InternalValue>>,
     ahead_max: usize,
     depth: Depth,
+    allowance: Allowance,
     blobs: Arc<BlobFiles>,
     values: ValueSet,
 }
@@ -75,12 +76,13 @@ impl<'a> Stored<'a> {
 
 impl<I: Iterator<Item = lsm_tree::Result<InternalValue>>> Entries<I> {
     /// `entries` are those of `snapshot`.
-    pub(super) fn new(entries: I, snapshot: &TreeSnapshot, depth: Depth) -> Self {
+    pub(super) fn new(entries: I, snapshot: &TreeSnapshot, depth: Depth, allowance: Allowance) -> Self {
         Self {
             entries,
             ahead: VecDeque::new(),
             ahead_max: 1,
             depth,
+            allowance,
             blobs: Arc::clone(&snapshot.blobs),
             values: snapshot.values.clone(),
         }
@@ -93,11 +95,13 @@ impl<I: Iterator<Item = lsm_tree::Result<InternalValue>>> Entries<I> {
             if self.depth == Depth::Outline && self.values.sound_outline(&pointer).is_some() {
                 return Ok(Some(Found::Outlined(entry.value.clone())));
             }
+            self.allowance.take(pointer.bytes.into())?;
             match self.read(name, &pointer) {
                 Err(error) if error.kind() == ErrorKind::InvalidData => NO_RECORD.into(),
                 stored => stored?.into(),
             }
         } else if let Some(pointer) = blob_pointer::pointer_of(entry) {
+            self.allowance.take(pointer.value_bytes)?;
             match self.blobs.read(name, &pointer) {
                 Ok(stored) => stored.into(),
                 Err(Unread::Corrupt(_) | Unread::Unreachable(_)) => NO_RECORD.into(),
@@ -106,6 +110,7 @@ impl<I: Iterator<Item = lsm_tree::Result<InternalValue>>> Entries<I> {
         } else if entry.is_tombstone() {
             return Ok(None);
         } else {
+            self.allowance.take(entry.value.len() as u64)?;
             entry.value.clone()
         };
         Ok(Some(Found::Whole(stored)))

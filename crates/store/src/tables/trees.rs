@@ -17,7 +17,7 @@ use torc_core::model::storage::{Corruption, Direction, StoreError};
 use crate::api::error::OpenError;
 use crate::base::lock::lock;
 use crate::directory::VALUES;
-use crate::disk::page_cache::Wait;
+use crate::disk::page_cache::{Allowance, Wait};
 use crate::disk::read_errors::ReadErrors;
 use crate::metadata;
 use crate::tables::entries::{Entries, Found};
@@ -220,6 +220,7 @@ impl Tables {
         end: Option<&[u8]>,
         direction: Direction,
         depth: Depth,
+        allowance: Allowance,
         mut is_wanted: F,
     ) -> impl Iterator<Item = Entry> + use<F>
     where
@@ -229,7 +230,7 @@ impl Tables {
         let scan = Arc::clone(&lock(&tree.scans));
         let snapshot = tree.read();
         let wanted = (snapshot.newest(from, end, direction)).filter_ok(move |entry| is_wanted(&entry.key.user_key));
-        guarded(Entries::new(wanted, &snapshot, depth)).map(move |entry| {
+        guarded(Entries::new(wanted, &snapshot, depth, allowance)).map(move |entry| {
             let _held = &scan;
             entry.map_err(to_store_error)
         })
@@ -238,7 +239,14 @@ impl Tables {
     /// All records or facts from `from` on, whole.
     pub(crate) fn entries(&self, from: &[u8]) -> impl Iterator<Item = Entry<Slice>> + use<> {
         let whole = |(Found::Whole(stored) | Found::Outlined(stored))| stored;
-        let entries = self.scan(from, None, Direction::Forwards, Depth::Whole, |_name| true);
+        let entries = self.scan(
+            from,
+            None,
+            Direction::Forwards,
+            Depth::Whole,
+            Allowance::UNLIMITED,
+            |_name| true,
+        );
         entries.map_ok(move |(name, found)| (name, found.map(whole)))
     }
 

@@ -9,10 +9,10 @@ use torc_core::model::causality::{LwwRecord, Payload, Record, Value};
 use torc_core::model::hashes::HashRange;
 use torc_core::model::key::RecordKey;
 use torc_core::model::outline::ScanFronts;
-use torc_core::model::storage::{CachedRecords, Range, ScanPage, StoreError, StoreOp, StoreReply};
+use torc_core::model::storage::{CachedRecords, PageSize, Range, ScanPage, StoreError, StoreOp, StoreReply};
 use torc_core::model::summary::{Detail, Summarize};
 
-use crate::harness::{BUCKET, Dir, Tested, all_of, commit, key, write};
+use crate::harness::{BUCKET, Dir, Tested, all_of, commit, key, record, scan, write};
 
 fn noise(seed: u64) -> Vec<u8> {
     let mut random = Random::new(seed);
@@ -114,6 +114,45 @@ fn listings_are_alike_wherever_the_records_lie_and_need_no_value_file() {
     let mut tested = dir.open();
     assert!(listings(&mut tested) == in_log, "in value files");
     assert_eq!(tested.get(&key(1)), Err(StoreError::Damaged));
+}
+
+/// The node's thread read a key of any size, and pipelines of `HGETALL` held it for seconds.
+#[test]
+#[ignore = "takes seconds: cargo xtask ci tests"]
+fn a_key_of_many_bytes_is_scanned_by_another_thread_wherever_it_lies() {
+    let keys = [(1, 1_000_000), (20, 10_000), (100, 2_000), (5, 10_000)];
+    let head = |hash: usize| RecordKey::new(BUCKET, hash as u64, b"k", b"");
+    let mut tested = Dir::in_memory().open();
+    for (hash, (fields, bytes)) in keys.into_iter().enumerate() {
+        let field = |at: u8| write(head(hash).with_sort_key(&[1, at]), record(&vec![at; bytes]));
+        tested.run([commit((0..fields).map(field), Durability::Synced)]);
+    }
+    let check = |tested: &mut Tested, place: &str| {
+        for (hash, (fields, bytes)) in keys.into_iter().enumerate() {
+            let range = Range {
+                bucket: BUCKET,
+                start: head(hash).to_bytes(),
+                end: Some(head(hash).with_sort_key(&[2]).to_bytes()),
+            };
+            let size = PageSize {
+                records_max: 200,
+                bytes_max: 4 << 20,
+            };
+            let at_hand = tested.store.page_at_hand(&range, StorageClass::Disk, size);
+            let is_small = usize::from(fields) * bytes < 64 << 10;
+            assert_eq!(at_hand.is_some(), is_small, "{fields} fields {place}");
+            let page = tested.page(scan(range, size.records_max, size.bytes_max, false));
+            let found = page.records.into_iter().map(|(_, record)| Some(record));
+            assert!(
+                found.eq((0..fields).map(|at| record(&vec![at; bytes]))),
+                "{fields} fields {place}"
+            );
+        }
+    };
+    check(&mut tested, "in the log");
+    let mut tested = flushed(tested);
+    check(&mut tested, "in blob files");
+    check(&mut upgraded(tested).stop().open(), "in value files");
 }
 
 #[test]

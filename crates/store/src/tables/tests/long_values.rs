@@ -15,7 +15,7 @@ use torc_core::model::outline::Depth;
 use torc_core::model::storage::{Direction, StoreError};
 
 use super::{CACHE_BYTES, new};
-use crate::disk::page_cache::Wait;
+use crate::disk::page_cache::{Allowance, Wait};
 use crate::tables::entries::Stored;
 use crate::tables::trees::Tables;
 use crate::values::file_name::FileName;
@@ -69,7 +69,14 @@ pub(super) fn paths(tables: &Tables) -> Vec<PathBuf> {
 
 /// Whether a scan for outlines finds one, for each record.
 pub(super) fn are_outlined(tables: &Tables) -> Vec<bool> {
-    let entries = tables.scan(b"", None, Direction::Forwards, Depth::Outline, |_| true);
+    let entries = tables.scan(
+        b"",
+        None,
+        Direction::Forwards,
+        Depth::Outline,
+        Allowance::UNLIMITED,
+        |_| true,
+    );
     let found = entries.filter_map(|entry| entry.expect("readable").1);
     found
         .map(|found| matches!(found.stored(), Stored::Outline(_)))
@@ -113,7 +120,14 @@ fn a_scan_for_outlines_reads_no_value_file() {
     write(&tables, 0..3, 1);
     let tables = reopened(&dir, tables);
     std::fs::write(&paths(&tables)[0], "").expect("writable");
-    for (number, entry) in (0..).zip(tables.scan(b"", None, Direction::Forwards, Depth::Outline, |_| true)) {
+    for (number, entry) in (0..).zip(tables.scan(
+        b"",
+        None,
+        Direction::Forwards,
+        Depth::Outline,
+        Allowance::UNLIMITED,
+        |_| true,
+    )) {
         let found = entry.expect("readable").1.expect("a record");
         let Stored::Outline(outline) = found.stored() else {
             panic!("{number} was read")
