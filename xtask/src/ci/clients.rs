@@ -7,45 +7,22 @@
 use std::path::Path;
 
 use crate::children;
-use crate::packages::{Program, ensure, ensure_all, from_pypi};
+use crate::packages::{ensure_all, from_pypi};
 
 /// redis-py; this version speaks RESP3 unless asked for `protocol=2`.
 const REDIS_PY: &str = "redis==8.2.1";
 const BOTO3: &str = "boto3==1.45.15";
 
-const PROGRAMS: &[Program] = &[
-    Program {
-        command: "redis-cli",
-        package: "redis-tools",
-    },
-    Program {
-        command: "redis-benchmark",
-        package: "redis-tools",
-    },
-    Program {
-        command: "curl",
-        package: "curl",
-    },
-    Program {
-        command: "strace",
-        package: "strace",
-    },
-    Program {
-        command: "openssl",
-        package: "openssl",
-    },
-    Program {
-        command: "faketime",
-        package: "faketime",
-    },
-    Program {
-        command: "git",
-        package: "git",
-    },
-    Program {
-        command: "script",
-        package: "bsdutils",
-    },
+/// Commands, and the Debian packages that have them.
+const PROGRAMS: &[(&str, &str)] = &[
+    ("redis-cli", "redis-tools"),
+    ("redis-benchmark", "redis-tools"),
+    ("curl", "curl"),
+    ("strace", "strace"),
+    ("openssl", "openssl"),
+    ("faketime", "faketime"),
+    ("git", "git"),
+    ("script", "bsdutils"),
 ];
 
 /// Commands and their packages for the tests that mount disks, make namespaces or change accounts, which only root can.
@@ -58,7 +35,7 @@ const FOR_ROOT: &[(&str, &str)] = &[
 
 /// Makes the clients ready and says which they are.
 pub fn prepare(root: &Path) -> anyhow::Result<String> {
-    ensure(PROGRAMS)?;
+    ensure_all(PROGRAMS)?;
     if rustix::process::geteuid().is_root() {
         ensure_all(FOR_ROOT)?;
     }

@@ -24,7 +24,7 @@ const CHART_WITHOUT_ROLLOUT: &str = "5f49f4f730d198bedd931a5baed8e46a09a85a9c";
 /// The check that upgrades from the previous release's chart, whose rollout runs already.
 const UPGRADE_WITH_ROLLOUT: &str = "upgrade-1.34-rollout";
 
-const FOR_ALL: &[Tool] = &[Debian("ip", "iproute2")];
+const IP: Tool = Debian("ip", "iproute2");
 const CURL: Tool = Debian("curl", "curl");
 const REDIS_CLI: Tool = Debian("redis-cli", "redis-tools");
 const SKOPEO: Tool = Debian("skopeo", "skopeo");
@@ -108,7 +108,7 @@ pub fn run(root: &Path, artifacts: &Path, options: &Options) -> anyhow::Result<S
 fn prepare(root: &Path, tools: &[Tool]) -> anyhow::Result<OsString> {
     read(Command::new("unshare").args(NAMESPACES).arg("true")).context("only root can make its namespaces")?;
     toolchains::require_python()?;
-    tools::provide(root, FOR_ALL.iter().chain(tools).copied())
+    tools::provide(root, [IP].iter().chain(tools).copied())
 }
 
 fn run_one(root: &Path, artifacts: &Path, name: &str, path: OsString) -> anyhow::Result<()> {

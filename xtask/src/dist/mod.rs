@@ -19,8 +19,7 @@ use std::time::Duration;
 use anyhow::{Context, bail, ensure};
 
 use crate::base::not_run::{self, NotRun};
-use crate::packages::{self, Program};
-use crate::{children, server};
+use crate::{children, packages, server};
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 const SUMMARY: &str = "distributed key-value store that speaks HTTP and the Redis protocol";
@@ -110,9 +109,7 @@ fn pack(root: &Path, torc: &Path, migrate: &Path, output: &Path) -> anyhow::Resu
         is_mac || packages::is_present("dpkg-deb"),
         "the package and the image are made from Debian's tools and libraries: run this on Debian or Ubuntu"
     );
-    let command = "strip";
-    let package = "binutils";
-    packages::ensure(&[Program { command, package }])?;
+    packages::ensure_all(&[("strip", "binutils")])?;
     let scratch = output.with_extension("partial");
     stage::empty(output)?;
     stage::empty(&scratch)?;

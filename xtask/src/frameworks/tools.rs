@@ -13,7 +13,6 @@ use crate::server;
 
 const BUILD_TIME_MAX: Duration = Duration::from_secs(600);
 /// Commands, and the Debian packages that have them.
-const FOR_ALL: &[(&str, &str)] = &[("redis-cli", "redis-tools")];
 const FOR_FAILOVER: &[(&str, &str)] = &[
     ("sidekiq", "ruby-sidekiq"),
     ("rubocop", "rubocop"),
@@ -43,7 +42,7 @@ impl Tools {
     pub fn install(root: &Path) -> anyhow::Result<Self> {
         let sources = root.join("xtask/frameworks");
         let folder = root.join("target/frameworks");
-        ensure_all(FOR_ALL)?;
+        ensure_all(&[("redis-cli", "redis-tools")])?;
         packages::from_pypi(
             &folder.join("python"),
             &std::fs::read_to_string(sources.join("pypi.txt"))?,

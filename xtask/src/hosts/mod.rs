@@ -22,8 +22,7 @@ use self::clients::{CA, Clients, KEY_MARK, PROFILE, VALUE_MARK};
 use self::network::{Host, NAMESPACES, Network};
 use crate::base::not_run::NotRun;
 use crate::base::retry::retry_for;
-use crate::packages::{self, Program};
-use crate::{children, server};
+use crate::{children, packages, server};
 
 const PEER_PORT: u16 = 7001;
 const HTTP_PORT: u16 = 7002;
@@ -49,8 +48,7 @@ pub fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
     if let Some(why) = obstacle() {
         bail!(NotRun(why.to_owned()));
     }
-    let needed = [("tcpdump", "tcpdump"), ("curl", "curl"), ("redis-cli", "redis-tools")];
-    packages::ensure(&needed.map(|(command, package)| Program { command, package }))?;
+    packages::ensure_all(&[("tcpdump", "tcpdump"), ("curl", "curl"), ("redis-cli", "redis-tools")])?;
     let program = options.torc.clone().map_or_else(|| server::build_quickly(root), Ok)?;
     let folder = root.join("target/hosts");
     println!("hosts: logs and captures in {}", folder.display());

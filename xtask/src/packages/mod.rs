@@ -4,6 +4,7 @@
 pub mod toolchains;
 pub mod tools;
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
@@ -15,51 +16,25 @@ use crate::children;
 
 const INSTALL_TIME_MAX: Duration = Duration::from_secs(600);
 
-/// A program and the Debian package that has it.
-#[derive(Debug, Clone, Copy)]
-pub struct Program {
-    /// The command.
-    pub command: &'static str,
-    /// The package.
-    pub package: &'static str,
-}
-
 /// Whether a command is on the path.
 pub fn is_present(command: &str) -> bool {
     let path = std::env::var_os("PATH").unwrap_or_default();
     std::env::split_paths(&path).any(|folder| folder.join(command).is_file())
 }
 
-/// Installs what is missing of `programs`; an error says what to install by hand.
-pub fn ensure(programs: &[Program]) -> anyhow::Result<()> {
-    let missing = || {
-        programs
-            .iter()
-            .filter(|program| !is_present(program.command))
-            .collect::<Vec<_>>()
-    };
-    let wanted = missing();
-    if wanted.is_empty() {
+/// Takes pairs of a command and the Debian package that has it, and installs what is missing. An error says what to
+/// install by hand.
+pub fn ensure_all(programs: &[(&str, &str)]) -> anyhow::Result<()> {
+    let missing = || programs.iter().filter(|(command, _)| !is_present(command));
+    let packages = BTreeSet::from_iter(missing().map(|&(_, package)| package));
+    if packages.is_empty() {
         return Ok(());
     }
-    let mut packages: Vec<&str> = wanted.iter().map(|program| program.package).collect();
-    packages.sort_unstable();
-    packages.dedup();
-    install(&packages)?;
-    if let Some(program) = missing().first() {
-        bail!(
-            "package {} is installed, yet there is no `{}` on the path",
-            program.package,
-            program.command
-        );
+    install(&Vec::from_iter(packages))?;
+    if let Some((command, package)) = missing().next() {
+        bail!("package {package} is installed, yet there is no `{command}` on the path");
     }
     Ok(())
-}
-
-/// Like [`ensure`], for pairs of a command and its package.
-pub fn ensure_all(programs: &[(&'static str, &'static str)]) -> anyhow::Result<()> {
-    let programs = programs.iter().map(|&(command, package)| Program { command, package });
-    ensure(&programs.collect::<Vec<_>>())
 }
 
 /// Installs packages with apt-get.

@@ -3,7 +3,6 @@
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
-use super::Program;
 use crate::packages;
 
 /// A command, and the package that has it.
@@ -21,7 +20,7 @@ pub fn provide(root: &Path, tools: impl Iterator<Item = Tool>) -> anyhow::Result
     let mut path = Vec::from_iter(std::env::split_paths(&std::env::var_os("PATH").unwrap_or_default()));
     for tool in tools {
         match tool {
-            Tool::Debian(command, package) => packages::ensure(&[Program { command, package }])?,
+            Tool::Debian(command, package) => packages::ensure_all(&[(command, package)])?,
             Tool::Conda(command, _) if packages::is_present(command) => {}
             Tool::Conda(command, package) => path.push(install(root, command, package)?),
             Tool::Exact(command, package) => path.insert(0, install(root, command, package)?),

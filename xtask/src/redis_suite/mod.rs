@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
 
-use crate::packages::{self, Program};
+use crate::packages;
 use crate::redis_suite::expectations::{Expectations, Judgement};
 use crate::redis_suite::report::TestResult;
 use crate::server::{self, Durability, Kind, Server};
@@ -59,10 +59,7 @@ pub fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
     } else {
         &options.units
     };
-    packages::ensure(&[Program {
-        command: "tclsh",
-        package: "tcl",
-    }])?;
+    packages::ensure_all(&[("tclsh", "tcl")])?;
     let folder = root.join("target/redis-suite");
     std::fs::create_dir_all(&folder)?;
     let source = packages::unpack_source("redis", &folder)?;
