@@ -198,7 +198,7 @@ fn leave_long_answers_unread(top: &'static str) {
     assert!(peak <= PROMISED_BYTES, "the node took {} MiB", peak >> 20);
 }
 
-/// Each replica's thread read the whole hash for each command, and served nobody else for seconds.
+/// Each replica reads the whole hash for each command.
 #[test]
 #[ignore = "slow: cargo xtask ci slow-tests"]
 fn pipelines_that_read_long_hashes_hold_up_no_replica() {
@@ -226,8 +226,8 @@ fn pipelines_that_read_long_hashes_hold_up_no_replica() {
     }
 }
 
-/// Fails if the node's thread works for seconds before it answers, as it did when it read long values itself. CPU time
-/// counts, since a busy machine stretches the wall time.
+/// Fails if the node's thread works for seconds before it answers. CPU time counts, since a busy machine stretches the
+/// wall time.
 fn metrics_without_a_long_wait(node: &Node) -> String {
     let before_us = node.thread_us();
     let metrics = node.get("/metrics").text();
