@@ -271,7 +271,7 @@ mod tests {
         assert_eq!(loaded(100), 100);
     }
 
-    /// The node's thread read values of any length from the log, and pipelines of such reads held it for seconds.
+    /// A pipeline of such reads would hold up the node's thread for seconds.
     #[test]
     fn a_long_record_in_the_log_is_left_to_a_loader_once_reads_are_slow() {
         // The usual folder may be in memory, where the lack of `RWF_NOWAIT` leaves any record to a loader.

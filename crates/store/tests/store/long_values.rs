@@ -116,7 +116,7 @@ fn listings_are_alike_wherever_the_records_lie_and_need_no_value_file() {
     assert_eq!(tested.get(&key(1)), Err(StoreError::Damaged));
 }
 
-/// The node's thread read a key of any size, and pipelines of `HGETALL` held it for seconds.
+/// A pipeline of `HGETALL` on such keys would hold up the node's thread for seconds.
 #[test]
 #[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_key_of_many_bytes_is_scanned_by_another_thread_wherever_it_lies() {
