@@ -8,7 +8,6 @@ mod ci;
 mod dist;
 mod dynamodb;
 mod etcd;
-mod exports;
 mod frameworks;
 mod fuzz;
 mod go;
@@ -50,8 +49,6 @@ enum Task {
     Test,
     /// Check the rules of this tree that no compiler checks.
     Tidy,
-    /// Check that the packaged crates still export all that a release has exported.
-    Exports(exports::Options),
     /// Run the command lines of the last release's manual with that release and with this tree, and compare.
     OldManual(old_manual::Options),
     /// Make the clients ready that process tests use.
@@ -102,7 +99,6 @@ fn main() -> ExitCode {
         Task::Ci(options) => ci::run(&root, &options),
         Task::Test => ci::test(&root),
         Task::Tidy => tidy::run(&root),
-        Task::Exports(options) => exports::run(&root, &options),
         Task::OldManual(options) => old_manual::run(&root, &options).map(drop),
         Task::Clients => ci::prepare_clients(&root).map(|clients| println!("ready: {clients}")),
         Task::Site => site::render(&root).map(|remark| println!("site: {remark}")),

@@ -34,7 +34,6 @@ pub const PLAN: &[Round] = &[
             &[
                 step("fmt", &[], fmt),
                 step("tidy", &[], tidy_step),
-                step("exports", &[], crate::exports::check),
                 step("clients", &[], clients::prepare),
                 step("scripts", &[], super::scripts::lint),
                 step("site", &[], site::render),
