@@ -9,8 +9,8 @@ use anyhow::Context;
 use crate::children;
 
 const BUILD_TIME_MAX: Duration = Duration::from_secs(45 * 60);
-/// Release 0.4.0.
-pub const COMMIT: &str = "a621e019ea14ed5b1b26abbd42446d969682d0ae";
+/// Release 0.5.0.
+pub const COMMIT: &str = "0430592d312a319bb4f7a7f446e791c2e8abe6db";
 
 /// Builds the previous release once, optimised a little, and returns the path of its program.
 pub fn build(root: &Path) -> anyhow::Result<PathBuf> {

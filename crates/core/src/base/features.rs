@@ -66,6 +66,9 @@ pub const RELEASE_0_4: u64 = SPLIT_RECOVERY;
 /// waits for this bit.
 pub const RELEASE_0_5: u64 = 1 << 18;
 
+/// On once the upgrade to 0.6.0 is final. Whatever 0.5.0 could not read, on disk or from a peer, waits for this bit.
+pub const RELEASE_0_6: u64 = 1 << 19;
+
 /// The features of release 0.3.0.
 pub const OF_0_3: u64 =
     DATABASES | LARGE_JOBS | SHORT_CURSORS | ACCESS | TABLES | JOINED_HSETS | STREAM_GROUPS | KEYSPACE | FEED | SPLITS;
@@ -74,8 +77,11 @@ pub const OF_0_3: u64 =
 pub const OF_0_4: u64 =
     OF_0_3 | SPLIT_RECOVERY | UPKEEP | ROW_NODES | APPLY_MARKERS | WRITE_BATCHES | READ_BATCHES | MERGING | ETCD;
 
+/// The features of release 0.5.0.
+pub const OF_0_5: u64 = OF_0_4 | RELEASE_0_5;
+
 /// The features of the previous release, which a held upgrade keeps in force.
-pub const PREVIOUS: u64 = OF_0_4;
+pub const PREVIOUS: u64 = OF_0_5;
 
 /// The features of this release.
-pub const ALL: u64 = OF_0_4 | RELEASE_0_5;
+pub const ALL: u64 = OF_0_5 | RELEASE_0_6;

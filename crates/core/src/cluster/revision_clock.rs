@@ -236,7 +236,7 @@ mod tests {
 
     #[test]
     fn no_bucket_gets_a_base_that_a_leader_of_the_previous_release_would_ignore() {
-        let mut fixture = Fixture::with_features(features::PREVIOUS);
+        let mut fixture = Fixture::with_features(features::OF_0_4);
         fixture.create();
         fixture.drop_bucket();
         assert_eq!(fixture.create(), 0);

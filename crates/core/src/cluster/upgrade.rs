@@ -15,7 +15,7 @@ use crate::cluster::{Cluster, Command, Member};
 use crate::model::bucket::Bucket;
 
 /// The name of the bucket that records a hold. It names the release, so that no hold affects a later upgrade.
-pub const UPGRADE_MARKER: &str = "upgrade-hold-0-5";
+pub const UPGRADE_MARKER: &str = "upgrade-hold-0-6";
 
 /// The marker's `value_bytes_max` while the upgrade is held.
 const HELD: u32 = 1;
@@ -26,8 +26,9 @@ const MINUTE_MS: u64 = 60_000;
 /// The feature that this release adds.
 const NEW_FEATURE: u64 = features::ALL & !features::PREVIOUS;
 /// The releases that have added features, the latest first.
-const RELEASES: [(&str, u64); 3] = [
-    ("0.5.0", features::ALL),
+const RELEASES: [(&str, u64); 4] = [
+    ("0.6.0", features::ALL),
+    ("0.5.0", features::OF_0_5),
     ("0.4.0", features::OF_0_4),
     ("0.3.0", features::OF_0_3),
 ];

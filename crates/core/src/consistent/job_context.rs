@@ -90,7 +90,9 @@ pub(crate) fn bucket_context(bucket: BucketId, limits: JobLimits, site: &mut Sit
 
 /// The features of a release come on together, so one of them stands for all.
 fn oldest_release(cluster: &Cluster) -> Release {
-    if cluster.has_feature(features::RELEASE_0_5) {
+    if cluster.has_feature(features::RELEASE_0_6) {
+        Release::V0_6
+    } else if cluster.has_feature(features::RELEASE_0_5) {
         Release::V0_5
     } else if cluster.has_feature(features::RELEASE_0_4) {
         Release::V0_4

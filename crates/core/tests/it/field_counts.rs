@@ -141,7 +141,7 @@ fn a_key_of_another_type_is_viewed_and_not_counted() {
 
 #[test]
 fn no_count_is_asked_of_the_previous_release() {
-    let mut cluster = Cluster::of_release(features::PREVIOUS, 3, 1);
+    let mut cluster = Cluster::of_release(features::OF_0_4, 3, 1);
     set(&mut cluster, 0..100);
     for _ in 0..3 {
         assert!(matches!(ask(&mut cluster, KeyKind::Hash), Outcome::View(..)));

@@ -43,7 +43,7 @@ fn only_finalize_ends_the_hold_of_the_setting_and_then_no_hold_is_taken() {
     restart_with_hold(&mut cluster[0], "");
     let status = done(&torc(&cluster, &["cluster", "status"]));
     assert!(
-        status.contains("Release 0.4.0 is in force. The upgrade is held since"),
+        status.contains("Release 0.5.0 is in force. The upgrade is held since"),
         "{status}"
     );
     assert!(!status.contains(UPGRADE_MARKER), "{status}");
@@ -57,11 +57,11 @@ fn only_finalize_ends_the_hold_of_the_setting_and_then_no_hold_is_taken() {
 
     restart_with_hold(&mut cluster[0], "true");
     for _ in 0..2 {
-        assert_eq!(run(&cluster, "cluster upgrade finalize")["release_in_force"], "0.5.0");
+        assert_eq!(run(&cluster, "cluster upgrade finalize")["release_in_force"], "0.6.0");
     }
     restart_with_hold(&mut cluster[0], "true");
     assert_eq!(run(&cluster, "cluster status")["upgrade"]["state"], "final");
-    assert!(refused(&cluster, "cluster upgrade hold").contains("the upgrade to 0.5.0 is final"));
+    assert!(refused(&cluster, "cluster upgrade hold").contains("the upgrade to 0.6.0 is final"));
 }
 
 #[test]

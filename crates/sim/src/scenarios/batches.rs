@@ -28,7 +28,7 @@ pub(crate) fn a_later_put_is_stamped_below_an_earlier_one(seed: u64) {
     let bucket = Bucket::available(BucketId(1), BUCKET, Conflict::Lww);
     let mut fixture = Fixture::with_setup(seed, 3, bucket, |setup| {
         if seed.is_multiple_of(2) {
-            setup.releases = ReleasePlan::staying_at(features::PREVIOUS);
+            setup.releases = ReleasePlan::staying_at(features::OF_0_4);
         }
     });
     fixture.world.hosts[AHEAD].clock.offset_ms += 1_000;

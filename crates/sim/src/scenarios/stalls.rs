@@ -17,7 +17,7 @@ fn with_outsider(seed: u64) -> (Fixture, Vec<usize>, usize) {
     let bucket = Bucket::available(BucketId(1), BUCKET, Conflict::Lww);
     let mut fixture = Fixture::with_setup(seed, NODES, bucket, |setup| {
         if seed % 4 == 3 {
-            setup.releases = ReleasePlan::staying_at(features::PREVIOUS);
+            setup.releases = ReleasePlan::staying_at(features::OF_0_4);
         }
     });
     fixture.is_strict = false;

@@ -61,13 +61,15 @@ fn every_kind_mostly_runs_the_present_release_and_no_features_that_no_release_ha
             count(features::ALL, false),
             count(features::PREVIOUS, false),
             count(features::PREVIOUS, true),
+            count(features::OF_0_4, false),
+            count(features::OF_0_4, true),
             count(features::OF_0_3, true),
         ];
-        let [present, previous, from_previous, from_0_3] = shares;
+        let [present, earlier @ .., from_0_3] = shares;
         let name = row.name;
         assert_eq!(shares.iter().sum::<usize>(), setups.len(), "{name}: {shares:?}");
         assert!(
-            present > 650 && previous > 60 && from_previous > 60,
+            present > 650 && earlier.iter().all(|runs| *runs > 30),
             "{name}: {shares:?}"
         );
         assert_eq!(from_0_3 > 60, row.kind.may_begin_at_0_3(), "{name}: {shares:?}");

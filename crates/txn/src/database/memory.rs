@@ -49,7 +49,7 @@ impl Memory {
             value_bytes_max: 1 << 20,
             ..JobContext::default()
         };
-        context.set_release(Release::V0_5);
+        context.set_release(Release::V0_6);
         Self {
             records: BTreeMap::new(),
             context,

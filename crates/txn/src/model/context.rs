@@ -48,6 +48,8 @@ pub struct JobContext {
     pub has_row_nodes: bool,
     /// Every member reads strings that lie in chunks.
     pub has_chunks: bool,
+    /// No member runs a release before 0.6.0, or can go back to one.
+    pub has_release_0_6: bool,
     /// The job may wait for an element or a lock. False once its time to wait is over.
     pub may_wait: bool,
     /// Expired keys are not deleted. This is set for stale reads, which can't log a deletion.
@@ -65,13 +67,12 @@ pub struct JobContext {
 /// The oldest release that a member of the cluster may run. A job writes and sends nothing that this release can't
 /// read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 pub enum Release {
     V0_2,
     V0_3,
     V0_4,
-    /// Release 0.5.0, and the later ones that add nothing to jobs.
     V0_5,
+    V0_6,
 }
 
 /// Who has sent a job to its group's leader.
@@ -105,6 +106,7 @@ impl JobContext {
         self.has_split_recovery = oldest >= Release::V0_4;
         self.has_row_nodes = oldest >= Release::V0_4;
         self.has_chunks = oldest >= Release::V0_5;
+        self.has_release_0_6 = oldest >= Release::V0_6;
     }
 
     /// True if the group can take no writes until it frees space, so that history has to go early.

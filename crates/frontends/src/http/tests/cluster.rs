@@ -66,7 +66,7 @@ fn no_machine_may_stop_during_an_upgrade() {
     assert_eq!(ClusterView::of("torc", &node).nodes[0].machine, "");
 }
 
-/// This is the request by which `torc import --all` of 0.4.0 creates each bucket.
+/// This is the request by which `torc import --all` of the previous release creates each bucket.
 #[test]
 fn no_import_creates_the_bucket_of_a_hold_before_the_upgrade_is_final() {
     use torc_core::base::features::{ALL, PREVIOUS};
@@ -138,9 +138,9 @@ fn a_consistent_bucket_takes_a_pipeline_order_once_all_nodes_are_upgraded() {
 
 #[test]
 fn a_ttl_can_be_for_all_keys_once_the_upgrade_is_final() {
-    use torc_core::base::features::{ALL, PREVIOUS};
+    use torc_core::base::features::{ALL, OF_0_4};
     let for_all = json!({ "ttl_for": "all" });
-    let mut old = having(PREVIOUS);
+    let mut old = having(OF_0_4);
     let mut new = having(ALL);
     let refusal = put(&mut old, "redis", &for_all).expect_err("0.4.0 could not read it");
     assert!(String::from_utf8_lossy(&refusal.body).contains("torc cluster upgrade finalize"));

@@ -175,7 +175,7 @@ impl BucketChange {
         if self.must_be_new && *self.name == *UPGRADE_MARKER && cluster.upgrade(false) != Upgrade::Final {
             return Err(Problem::bad_request(format!(
                 "the name '{name}' is reserved for the hold on the upgrade, which `torc cluster upgrade hold` sets; \
-                 choose another name, or import with the torc of 0.5.0"
+                 choose another name, or import with the torc of 0.6.0"
             )));
         }
         match cluster.bucket_named(name) {
