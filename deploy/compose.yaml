@@ -30,7 +30,6 @@ x-node: &node
 
 x-settings: &settings
   TORC_JOIN: n1:7001,n2:7001,n3:7001
-  TORC_REDIS: consistent
   TORC_TOKEN_FILE: /etc/torc/token
   TORC_PASSWORD_FILE: /etc/torc/password
   # Clients need the password, but no TLS. Remove this before you publish a port beyond 127.0.0.1.

@@ -9,7 +9,7 @@ from harness import HERE, PROJECT, eventually, expect, expect_equal, run, start
 
 def follow(programs: Path) -> None:
     environment = os.environ | {"PATH": f"{programs}:{os.environ['PATH']}"}
-    dev = start("dev", programs / "torc", "dev", "--redis", "consistent", "--dir", "demo", env=environment)
+    dev = start("dev", programs / "torc", "dev", "--dir", "demo", env=environment)
     eventually("torc dev is ready", lambda: "ready" in (HERE / "dev.log").read_text().splitlines())
     block = (PROJECT / "README.md").read_text().split("```console")[1].split("```")[0]
     steps = block.split("\n$ ")[1:]

@@ -44,9 +44,10 @@ stop_cluster() {
     unset dev joined
 }
 
-# Replaces the running cluster by a new `torc dev` with these flags.
+# Replaces the running cluster by a new `torc dev` with these flags. Database 0 is the old manual's default.
 cluster() {
     stop_cluster
+    [[ " $* " == *" --redis "* ]] || set -- --redis available "$@"
     start '^ready$' torc dev "$@" && dev=$started
 }
 

@@ -64,17 +64,17 @@ pub enum Kind {
     Torc,
     /// One node of Torc with this many MiB of `memory_max`.
     TorcWithin(u64),
-    /// `torc dev` with three nodes.
+    /// `torc dev` with three nodes and `--redis available`.
     TorcDev,
     /// Like `TorcDev`, and each node can be told to fail.
     TorcDevThatFails,
-    /// Three nodes with `--redis consistent`.
+    /// Three nodes with the default databases, which are all consistent.
     TorcDevAsRedis,
     /// Like `TorcDevAsRedis`, with `redis_cluster` and `redis_cluster_redirects`.
     TorcDevAsRedisCluster,
     /// Like `TorcDevAsRedis`, with `redis_cluster` and `--secure`.
     TorcDevSecured,
-    /// Three nodes with `--etcd`.
+    /// Like `TorcDev`, with `--etcd`.
     TorcDevWithEtcd,
     /// A cluster of three nodes of etcd, with its default settings.
     ThreeEtcd,
@@ -350,9 +350,9 @@ impl Server {
         }
         if matches!(
             self.kind,
-            Kind::TorcDevAsRedis | Kind::TorcDevAsRedisCluster | Kind::TorcDevSecured
+            Kind::TorcDev | Kind::TorcDevThatFails | Kind::TorcDevWithEtcd
         ) {
-            command.args(["--redis", "consistent"]);
+            command.args(["--redis", "available"]);
         }
         let mut child = children::start(command.stdout(Stdio::piped()), "torc dev")?;
         let ready = dev::await_ready(&mut child, &self.folder);

@@ -138,8 +138,16 @@ impl Node {
 }
 
 /// The configuration of a node that is named after its data directory. It ends with the lines of `more`.
+///
+/// Unless `more` sets `redis`, database 0 is available. So tests and benchmarks reach one engine through database 0,
+/// and the other through database 1.
 pub fn torc_config(dir: &Path, base_port: u16, more: &str) -> String {
+    let sets_redis = more.lines().any(|line| line.trim_start().starts_with("redis ="));
+    let redis = if sets_redis { "" } else { "redis = \"available\"\n" };
     // TOML has JSON's escapes.
     let name = json!(dir.file_name().unwrap_or_default().to_string_lossy());
-    format!("name = {name}\ndir = {}\nbase_port = {base_port}\n{more}\n", json!(dir))
+    format!(
+        "name = {name}\ndir = {}\nbase_port = {base_port}\n{redis}{more}\n",
+        json!(dir)
+    )
 }

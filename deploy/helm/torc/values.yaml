@@ -44,8 +44,7 @@ secrets:
   etcdClientCa: ""
 
 # Any other setting of torc.toml. A change restarts the nodes one by one.
-config:
-  redis: consistent
+config: {}
 
 # Keep the previous release's features and formats until `torc cluster upgrade finalize`, so that `helm rollback` works
 # after all pods have run a new image. Set it together with that image.

@@ -75,7 +75,6 @@ fn configuration(release: &Release, layer_sha256: &str) -> anyhow::Result<Value>
                 "PATH=/usr/bin",
                 "TORC_HOST=0.0.0.0",
                 "TORC_DIR=/var/lib/torc",
-                "TORC_REDIS=consistent",
                 "TORC_ADDR=unix:/var/lib/torc/admin.sock",
             ],
             "ExposedPorts": {"7001/tcp": {}, "7002/tcp": {}, "7003/tcp": {}, "7004/tcp": {}},

@@ -1,4 +1,4 @@
-//! `cargo xtask frameworks`: real frameworks and clients work on `torc dev --redis consistent` while nodes die.
+//! `cargo xtask frameworks`: real frameworks and clients work on `torc dev` while nodes die.
 //!
 //! Each program in `xtask/frameworks` talks to the two nodes that do not lead, kills the leader in the middle of its
 //! work, and checks its own results exactly. Then the node is started again, and the next program has its turn.

@@ -5,6 +5,7 @@ use anyhow::bail;
 use http::Method;
 use serde_json::json;
 use torc_frontends::http::api::{BucketMode, BucketView, ClusterView, ConflictRule, Databases};
+use torc_host::config::RedisMode;
 
 use super::cluster_file::Entry;
 use super::ready;
@@ -65,6 +66,26 @@ pub async fn set(databases: &[Database], node: &Entry) -> anyhow::Result<()> {
     }
 }
 
+/// Says so if the bucket `redis` lacks the mode that `--redis` asks for. The node is asked, because a file without the
+/// setting does not tell which default its cluster was founded with.
+pub async fn warn_if_ignored(asked: RedisMode, node: &Entry) {
+    let held = match describe("redis", node).await.map(|bucket| bucket.mode) {
+        Some(BucketMode::Available) => RedisMode::Available,
+        Some(BucketMode::Consistent) => RedisMode::Consistent,
+        _ => return,
+    };
+    if held != asked {
+        eprintln!(
+            "torc dev: --redis is ignored: this cluster's bucket `redis` is {}, and keeps its mode; name a new --dir",
+            held.name()
+        );
+    }
+}
+
+async fn describe(bucket: &str, node: &Entry) -> Option<BucketView> {
+    serde_json::from_slice(&ready::ask(node, &bucket_path(bucket)).await.ok()?).ok()
+}
+
 /// Prints which databases are available, merging or consistent. The node is asked, because a reused directory keeps
 /// its modes and mappings whatever the flags say. A database whose bucket the node does not describe is left out.
 pub async fn print_modes(node: &Entry) {
@@ -79,12 +100,11 @@ pub async fn print_modes(node: &Entry) {
     let mut consistent = Vec::new();
     for (number, name) in &cluster.databases {
         // The list of all buckets lacks those that are not used yet, and may wait for DynamoDB's tables.
-        let body = ready::ask(node, &bucket_path(name)).await.unwrap_or_default();
-        match serde_json::from_slice::<BucketView>(&body).map(|bucket| (bucket.mode, bucket.conflict)) {
-            Ok((BucketMode::Available, ConflictRule::Merge)) => merging.push(*number),
-            Ok((BucketMode::Available, _)) => available.push(*number),
-            Ok((BucketMode::Consistent, _)) => consistent.push(*number),
-            Ok(_) | Err(_) => {}
+        match describe(name, node).await.map(|bucket| (bucket.mode, bucket.conflict)) {
+            Some((BucketMode::Available, ConflictRule::Merge)) => merging.push(*number),
+            Some((BucketMode::Available, _)) => available.push(*number),
+            Some((BucketMode::Consistent, _)) => consistent.push(*number),
+            Some(_) | None => {}
         }
     }
     if !available.is_empty() {

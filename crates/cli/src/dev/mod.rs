@@ -55,7 +55,7 @@ pub struct DevArgs {
     #[arg(long)]
     pub memory: bool,
 
-    /// What Redis database 0 is in a new cluster [default: available]
+    /// What Redis database 0 is in a new cluster [default: consistent; with --memory, available]
     #[arg(long, value_enum, value_name = "MODE", conflicts_with = "add")]
     pub redis: Option<RedisMode>,
 

@@ -265,16 +265,7 @@ impl ClusterPlan {
         let Some(mut held) = self.held_configs().next() else {
             return;
         };
-        let founded = held.remove("redis").and_then(|mode| mode.try_into().ok());
-        let mode = founded.unwrap_or(RedisMode::Available);
-        if self.redis.is_some_and(|asked| asked != mode) {
-            eprintln!(
-                "torc dev: --redis is ignored: {} holds a cluster that was founded with `--redis {}`; name a new --dir",
-                self.dir.display(),
-                mode.name()
-            );
-        }
-        self.redis = founded;
+        self.redis = held.remove("redis").and_then(|mode| mode.try_into().ok());
     }
 
     /// A member can't move to another data centre, so a directory keeps the `--dcs` that its cluster was founded with.

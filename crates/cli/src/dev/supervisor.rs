@@ -14,7 +14,7 @@ use tokio::time::sleep;
 
 use super::cluster_file::{self, Entry};
 use super::control::Listener;
-use super::databases::{self, Database};
+use super::databases;
 use super::etcd;
 use super::lab::{Act, Lab, Order, Orders};
 use super::plan::ClusterPlan;
@@ -52,7 +52,7 @@ impl Supervisor {
         let mut interrupt = signal(SignalKind::interrupt())?;
         let mut terminate = signal(SignalKind::terminate())?;
         let started = tokio::select! {
-            started = self.start(&args.database, args.lab, as_json) => started.map(Some),
+            started = self.start(args, as_json) => started.map(Some),
             () = stopped(&mut interrupt, &mut terminate) => Ok(None),
         };
         let result = match started {
@@ -76,9 +76,9 @@ impl Supervisor {
     }
 
     /// Starts all nodes and waits until they are ready. Gives the socket of `torc dev --add`.
-    async fn start(&mut self, databases: &[Database], has_lab: bool, as_json: bool) -> anyhow::Result<Listener> {
+    async fn start(&mut self, args: &DevArgs, as_json: bool) -> anyhow::Result<Listener> {
         let requests = control::listen(self.plan.base_port)?;
-        if has_lab {
+        if args.lab {
             self.lab = Some(Lab::open(self.plan.base_port).await?);
         }
         for node in self.plan.nodes.clone() {
@@ -105,9 +105,12 @@ impl Supervisor {
         self.write_cluster_file()?;
         let entries = self.entries();
         if let Some(first) = entries.first()
-            && !databases.is_empty()
+            && !args.database.is_empty()
         {
-            databases::set(databases, first).await?;
+            databases::set(&args.database, first).await?;
+        }
+        if let Some((asked, first)) = args.redis.zip(entries.first()) {
+            databases::warn_if_ignored(asked, first).await;
         }
         etcd::wait_for_bucket(&entries).await?;
         let login = match entries.first() {

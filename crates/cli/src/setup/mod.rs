@@ -95,7 +95,6 @@ fn reworded(flag: Arg) -> Arg {
     match flag.get_id().as_str() {
         "name" => flag.help("This node's name, for ever [default: the machine's]"),
         "dir" => flag.help("The data directory [default: /var/lib/torc]"),
-        "redis" => flag.help("What Redis database 0 is in a cluster that this node founds [default: consistent]"),
         "token_file" => flag.help("A file with the cluster's token; it is copied to /etc/torc/token"),
         "password_file" => flag.help("A file with passwords of the user `default`; it is copied to /etc/torc/password"),
         "etcd_client_ca_file" => {

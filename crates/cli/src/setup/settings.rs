@@ -237,7 +237,6 @@ fn complete(settings: &mut Table, nodes: u16, layout: &Layout) -> anyhow::Result
         // The admin socket stays in /var/lib/torc, where the command line looks for it.
         settings.insert("admin_socket".into(), text(&state.join(ADMIN_SOCKET)));
     }
-    settings.entry("redis").or_insert("consistent".into());
     if let Some(bytes) = memory::cgroup_limit_bytes().or_else(memory::machine_bytes) {
         settings.insert(
             "memory_max".into(),

@@ -10,7 +10,7 @@ use torc_core::model::bucket::{Api, Bucket, Conflict, Durability, Eviction, Mode
 use torc_core::model::quorum::QuorumSize;
 
 use super::problem::Problem;
-use super::{ByteSize, Config, Storage};
+use super::{ByteSize, Config, RedisMode, Storage};
 
 /// The id of the first entry, if it names none.
 const FIRST_ID: u32 = 16;
@@ -41,6 +41,19 @@ pub struct BucketConfig {
 }
 
 impl BucketConfig {
+    /// True if the entry asks for the available mode, or names no mode and has a setting that only that mode has.
+    pub(super) fn implies_available(&self) -> bool {
+        if let Some(mode) = &self.mode {
+            return mode == "available";
+        }
+        self.conflict.is_some()
+            || self.r.is_some()
+            || self.w.is_some()
+            || self.siblings_max.is_some()
+            || self.durability.as_deref() == Some("buffered")
+            || self.storage.as_deref() == Some("memory")
+    }
+
     /// The bucket with this entry's settings applied. `layers.rs` has already refused invalid values.
     fn lay_over(&self, mut bucket: Bucket) -> Bucket {
         if self.api.as_deref() == Some("etcd") {
@@ -94,7 +107,21 @@ impl BucketConfig {
 impl Config {
     /// The buckets of the list. One that is named like an initial bucket has its id and its defaults.
     pub fn listed_buckets(&self) -> Vec<Bucket> {
-        let initial = self.initial_buckets();
+        self.listed_buckets_under(self.redis)
+    }
+
+    /// The forms in which existing buckets agree with the list. Unless `redis` is set, the cluster may have been
+    /// founded in either mode, so an initial bucket has two.
+    pub fn listed_forms(&self) -> Vec<Bucket> {
+        if self.is_redis_set {
+            return self.listed_buckets();
+        }
+        let modes = [RedisMode::Available, RedisMode::Consistent];
+        modes.map(|mode| self.listed_buckets_under(mode)).concat()
+    }
+
+    fn listed_buckets_under(&self, redis: RedisMode) -> Vec<Bucket> {
+        let initial = self.initial_buckets(redis);
         let listed = self.buckets.iter().zip(FIRST_ID..).map(|(entry, id)| {
             let same = initial.iter().find(|bucket| *bucket.name == entry.name).cloned();
             let id = BucketId(entry.id.unwrap_or(id));
@@ -117,16 +144,16 @@ impl Config {
     }
 
     fn all_buckets(&self) -> Vec<Bucket> {
-        let mut buckets = self.initial_buckets();
+        let mut buckets = self.initial_buckets(self.redis);
         buckets.retain(|bucket| self.buckets.iter().all(|entry| entry.name != *bucket.name));
         buckets.extend(self.listed_buckets());
         buckets.sort_by_key(|bucket| bucket.id);
         buckets
     }
 
-    fn initial_buckets(&self) -> Vec<Bucket> {
+    fn initial_buckets(&self, redis: RedisMode) -> Vec<Bucket> {
         let initial = Bucket::initial().into_iter();
-        let mut buckets: Vec<Bucket> = initial.map(|bucket| self.redis.applied_to(bucket)).collect();
+        let mut buckets: Vec<Bucket> = initial.map(|bucket| redis.applied_to(bucket)).collect();
         for bucket in &mut buckets {
             if self.storage == Storage::Memory && bucket.mode == Mode::Available {
                 bucket.storage = StorageClass::Memory;

@@ -132,9 +132,9 @@ const TOP_FIELDS: &[Field] = &[
     field(
         "redis",
         Kind::Choice(&["available", "consistent"]),
-        "available",
-        "With `consistent`, a cluster founded by this node has a consistent database 0, and allows 8 MiB values in all \
-         databases ([more](redis.md#databases))",
+        "consistent",
+        "The mode of database 0 in a cluster that this node founds. Settings that only an available bucket has imply \
+         `available` ([more](redis.md#databases))",
     ),
     field(
         "redis_cluster",

@@ -69,7 +69,7 @@ pub struct ServeArgs {
     #[arg(long)]
     capacity: Option<u32>,
 
-    /// What Redis database 0 is in a cluster that this node founds [default: available]
+    /// What Redis database 0 is in a cluster that this node founds [default: consistent]
     #[arg(long, value_enum, value_name = "MODE")]
     redis: Option<RedisMode>,
 

@@ -102,6 +102,9 @@ pub struct Config {
     pub partitions: u32,
     pub storage: Storage,
     pub redis: RedisMode,
+    /// True if the operator has set `redis`, even to its default.
+    #[serde(skip)]
+    is_redis_set: bool,
     pub redis_cluster: bool,
     /// With `redis_cluster`, a node that is about to close its ports answers go-redis with MOVED.
     pub redis_cluster_redirects: bool,
@@ -234,7 +237,8 @@ impl Default for Config {
             free_space_min: ByteSize(256 << 20),
             partitions: torc_core::base::limits::PARTITIONS_DEFAULT,
             storage: Storage::Disk,
-            redis: RedisMode::Available,
+            redis: RedisMode::Consistent,
+            is_redis_set: false,
             redis_cluster: false,
             redis_cluster_redirects: false,
             redis_cluster_stale_reads: false,
@@ -341,6 +345,7 @@ impl Config {
         config.resolve_security_files(&mut problems);
         config.adopt_members(&origins, &mut problems);
         config.resolve_dynamodb(&origins);
+        config.resolve_redis(&origins);
         config.limits.is_idle_time_set = origins.contains_key("limits.idle_seconds_max");
         config.backup.resolve(&mut problems);
         config.validate(&mut problems);

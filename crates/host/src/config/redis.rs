@@ -1,12 +1,14 @@
 //! The settings of the Redis port: what database 0 is in a new cluster, what FLUSHALL empties, and what Sentinel and
 //! Cluster clients are told.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 use torc_core::base::limits::VALUE_BYTES_MAX_MAX;
 use torc_core::model::bucket::{Bucket, Catalog, Mode};
 
-use super::Config;
-use super::layers::is_plain_name;
+use super::layers::{Origin, is_plain_name};
+use super::{Config, Storage};
 
 /// The name that most examples of Sentinel use.
 const USUAL_SENTINEL_NAME: &str = "mymaster";
@@ -15,7 +17,7 @@ const USUAL_SENTINEL_NAME: &str = "mymaster";
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize, clap::ValueEnum)]
 #[serde(rename_all = "lowercase")]
 pub enum RedisMode {
-    /// Database 0 is an available bucket with strings and hashes
+    /// Database 0 is an available bucket with strings and hashes, in which the last writer wins
     Available,
     /// All sixteen databases are consistent, and take values of 8 MiB: for programs that were written for Redis
     Consistent,
@@ -55,6 +57,16 @@ impl RedisMode {
 }
 
 impl Config {
+    /// Unless `redis` is set, a setting that only an available database 0 can have makes it available.
+    pub(super) fn resolve_redis(&mut self, origins: &BTreeMap<String, Origin>) {
+        self.is_redis_set = origins.contains_key("redis");
+        let entry = self.buckets.iter().find(|entry| entry.name == "redis");
+        let is_implied = self.storage == Storage::Memory || entry.is_some_and(|entry| entry.implies_available());
+        if is_implied && !self.is_redis_set {
+            self.redis = RedisMode::Available;
+        }
+    }
+
     /// The names under which the node answers as a Sentinel.
     pub fn sentinel_names(&self) -> Vec<String> {
         let mut names = self.sentinel_names.clone();
@@ -68,10 +80,10 @@ impl Config {
         names
     }
 
-    /// For a node that expects a consistent database 0, in a cluster that has none.
+    /// For a node whose operator has asked for a consistent database 0, in a cluster that has none.
     pub fn redis_warning(&self, catalog: &Catalog) -> Option<String> {
         let bucket = catalog.named(catalog.database(0)?)?;
-        (self.redis == RedisMode::Consistent && bucket.mode == Mode::Available).then(|| {
+        (self.is_redis_set && self.redis == RedisMode::Consistent && bucket.mode == Mode::Available).then(|| {
             format!(
                 "`redis = \"consistent\"` is ignored: it counts when a cluster is founded, and here database 0 is the \
                  available bucket '{}'; to change that, run `torc bucket create app --mode consistent` and `torc \

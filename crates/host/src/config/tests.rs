@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use torc_core::base::id::BucketId;
-use torc_core::model::bucket::{Bucket, Conflict, Durability, StorageClass};
+use torc_core::model::bucket::{Bucket, Catalog, Conflict, Durability, Mode, StorageClass};
 use torc_core::model::quorum::QuorumSize;
 
 use super::fields::{FIELDS, Kind};
@@ -182,6 +182,55 @@ fn a_cluster_in_memory_begins_with_two_buffered_buckets_there() {
 }
 
 #[test]
+fn database_0_is_consistent_unless_a_setting_needs_an_available_one() {
+    let mode = |text: &str| read(text).expect(text).first_buckets(&[])[1].mode;
+    let entry = |settings: &str| format!("buckets = [{{ name = 'redis', {settings} }}]");
+    assert_eq!(mode(""), Mode::Consistent);
+    assert_eq!(mode("redis = 'available'"), Mode::Available);
+    assert_eq!(mode("storage = 'disk'"), Mode::Consistent);
+    assert_eq!(mode("storage = 'memory'"), Mode::Available);
+    assert_eq!(mode("storage = 'memory'\nredis = 'consistent'"), Mode::Consistent);
+    assert_eq!(
+        mode("buckets = [{ name = 'default', conflict = 'lww' }]"),
+        Mode::Consistent
+    );
+    for settings in [
+        "mode = 'available'",
+        "conflict = 'lww'",
+        "conflict = 'merge'",
+        "r = 1",
+        "w = 'all'",
+        "siblings_max = 9",
+        "durability = 'buffered'",
+        "storage = 'memory'",
+    ] {
+        assert_eq!(mode(&entry(settings)), Mode::Available, "{settings}");
+    }
+    for settings in [
+        "n = 5, ttl_seconds = 9, value_bytes_max = 8, durability = 'synced', storage = 'disk'",
+        "bytes_max = '1GiB', eviction = 'allkeys-lru'",
+        "mode = 'consistent', conflict = 'lww'",
+    ] {
+        assert_eq!(mode(&entry(settings)), Mode::Consistent, "{settings}");
+    }
+}
+
+#[test]
+fn only_a_node_that_asks_for_a_consistent_database_0_minds_an_available_one() {
+    let list = "buckets = [{ name = 'redis', n = 5 }, { name = 'strong', n = 5 }]";
+    let existing = read(&format!("redis = 'available'\n{list}")).expect("legal");
+    let catalog = Catalog::new(existing.first_buckets(&[]));
+    let silent = read(list).expect("legal");
+    let asking = read(&format!("redis = 'consistent'\n{list}")).expect("legal");
+    assert_eq!(silent.redis_warning(&catalog), None);
+    assert!(asking.redis_warning(&catalog).is_some());
+    for bucket in existing.listed_buckets() {
+        assert!(silent.listed_forms().contains(&bucket), "{bucket:?}");
+        assert!(!asking.listed_forms().contains(&bucket), "{bucket:?}");
+    }
+}
+
+#[test]
 fn the_hosts_of_a_proxy_are_bare_names() {
     let mut layers = Layers::default();
     layers.environment(&BTreeMap::from([(
@@ -273,7 +322,7 @@ fn a_cluster_is_founded_with_the_listed_buckets() {
 #[test]
 fn a_cluster_is_founded_with_a_merging_bucket_only_if_all_founders_know_those() {
     use torc_core::base::features::MERGING;
-    let config = read(r#"buckets = [{ name = "votes", conflict = "merge" }]"#).expect("legal");
+    let config = read("redis = 'available'\nbuckets = [{ name = 'votes', conflict = 'merge' }]").expect("legal");
     let votes = Bucket::available(BucketId(16), "votes", Conflict::Merge);
     let mut founders = [1, 2].map(|process| config.hello(process).member);
     assert!(config.first_buckets(&founders).contains(&votes));

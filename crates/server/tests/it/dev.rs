@@ -47,8 +47,7 @@ fn a_cluster_in_a_directory_is_found_again_with_its_data() {
         assert!(table.contains(dev.text(at, "http")), "{table}");
         assert!(Path::new(dev.text(at, "dir")).join("torc.toml").exists());
     }
-    assert!(table.contains("Redis database 0: available"), "{table}");
-    assert!(table.contains("Redis databases 1-15: consistent"), "{table}");
+    assert!(table.contains("Redis databases 0-15: consistent"), "{table}");
     assert_eq!(dev.lines.iter().filter(|line| *line == "ready").count(), 1);
     let put = dev.http(0).send("PUT", "/v1/kv/default/k", &[], b"kept");
     put.expect("an answer").expect(204);
@@ -100,10 +99,12 @@ fn it_prints_the_modes_that_the_redis_databases_have_whatever_the_flags_say() {
         dev.end(Signal::TERM);
         text
     };
-    let text = told(&["--redis", "consistent"]);
+    let text = told(&[]);
     assert!(text.contains("Redis databases 0-15: consistent"), "{text}");
     assert!(!text.contains("WRONGMODE") && !text.contains("SELECT"), "{text}");
     let text = told(&["--redis", "available", "--database", "1=default"]);
+    let errors = std::fs::read_to_string(dir.with_extension("stderr")).expect("a file");
+    assert!(errors.contains("--redis is ignored"), "{errors}");
     assert!(text.contains("Redis database 1: available"), "{text}");
     assert!(text.contains("Redis databases 0, 2-15: consistent"), "{text}");
 
@@ -115,6 +116,33 @@ fn it_prints_the_modes_that_the_redis_databases_have_whatever_the_flags_say() {
     dev.end(Signal::TERM);
     let text = told(&["--database", "2=votes"]);
     assert!(text.contains("Redis database 2: available mode with merging"), "{text}");
+}
+
+#[test]
+#[ignore = "takes seconds: cargo xtask ci tests"]
+fn a_directory_whose_files_name_no_mode_keeps_its_available_database_0_without_a_warning() {
+    let port_block = PortBlock::take();
+    let parent = folder();
+    let dir = parent.path().join("cluster");
+    let warns = |flags: &[&str]| {
+        let dev = Dev::start(&dir, port_block.base_port(), &[&["--nodes", "1"], flags].concat());
+        let text = dev.lines.join("\n");
+        assert!(text.contains("Redis database 0: available"), "{text}");
+        dev.end(Signal::TERM);
+        let said = [dir.with_extension("stderr"), dir.join("n1/log")];
+        let said = said.map(|file| std::fs::read_to_string(file).expect("a file"));
+        said.concat().contains("is ignored")
+    };
+    assert!(!warns(&["--redis", "available"]));
+    // Releases up to 0.5.0 founded such a cluster by default, and wrote no setting.
+    let file = dir.join("n1/torc.toml");
+    let settings = std::fs::read_to_string(&file).expect("a file");
+    let without = settings.replace("redis = \"available\"\n", "");
+    assert_ne!(settings, without);
+    std::fs::write(&file, without).expect("writable");
+    assert!(!warns(&[]));
+    assert!(!warns(&["--redis", "available"]));
+    assert!(warns(&["--redis", "consistent"]));
 }
 
 /// The advice was to ask the cluster that had just stopped, and a node was said to have died.

@@ -17,6 +17,7 @@ mod counts;
 mod crashes;
 mod curl;
 mod damage;
+mod default_databases;
 mod departures;
 mod dev;
 mod directories;

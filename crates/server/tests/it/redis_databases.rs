@@ -14,11 +14,8 @@ fn buckets(cluster: &Cluster) -> Vec<String> {
 
 #[test]
 #[ignore = "needs the processors to itself: cargo xtask ci large-commands"]
-fn a_cluster_that_is_founded_for_redis_has_sixteen_separate_consistent_databases() {
-    let mut cluster = Cluster::start(&Settings {
-        top: "redis = \"consistent\"",
-        ..Settings::default()
-    });
+fn a_new_cluster_has_sixteen_separate_consistent_databases() {
+    let mut cluster = Cluster::with_default_databases(&Settings::default());
     assert_eq!(cluster[0].resp().call("CONFIG GET databases").text(), "databases 16");
     assert!(!cluster[1].database(9).call("INFO").text().contains("keys="));
     assert_eq!(buckets(&cluster), ["default", "redis", "strong"]);
@@ -50,11 +47,11 @@ fn a_cluster_that_is_founded_for_redis_has_sixteen_separate_consistent_databases
 
 #[test]
 #[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
-fn by_default_database_0_is_available_and_a_shared_bucket_is_warned_of() {
+fn an_available_database_0_refuses_counters_and_a_shared_bucket_is_warned_of() {
     let cluster = Cluster::of_three();
     let refused = cluster[0].resp().call("INCR n").text();
     assert!(
-        refused.starts_with("WRONGMODE") && refused.contains("--redis consistent"),
+        refused.starts_with("WRONGMODE") && refused.contains("send SELECT 1"),
         "{refused}"
     );
     assert_eq!(cluster[0].database(2).call("SET k two"), Reply::ok());

@@ -62,9 +62,6 @@ template:
               fieldRef: {fieldPath: metadata.name}
           - name: TORC_ADVERTISE
             value: $(TORC_NAME).{{ include "torc.domain" . }}
-          # The image sets this variable, which would override the file.
-          - name: TORC_REDIS
-            value: {{ .Values.config.redis | default "available" | quote }}
           {{- if .Values.upgradeHold }}
           # All pods share the file, and 0.4.0 refuses an unknown setting there. It ignores an unknown variable.
           - name: TORC_UPGRADE_HOLD
@@ -73,9 +70,7 @@ template:
           {{- range .Values.extraEnv }}
           {{- $setting := .name | trimPrefix "TORC_" | lower }}
           {{- $taken := append (include "torc.fixed" $ | splitList " ") "addr" }}
-          {{- if eq .name "TORC_REDIS" }}
-            {{- fail "extraEnv can't set TORC_REDIS: set config.redis" }}
-          {{- else if and (hasPrefix "TORC_" .name) (has $setting $taken) }}
+          {{- if and (hasPrefix "TORC_" .name) (has $setting $taken) }}
             {{- fail (printf "extraEnv can't set %s: the chart names, addresses and secures the nodes" .name) }}
           {{- end }}
           - {{ toJson . }}

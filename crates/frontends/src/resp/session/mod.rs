@@ -245,8 +245,7 @@ impl Session {
             (None, None) => "Make a consistent one with `torc bucket create NAME --mode consistent`".to_owned(),
         };
         Refused::of(format!(
-            "WRONGMODE '{what}' needs agreement; bucket '{own}' is available. {advice}. In a cluster that is founded \
-             with `--redis consistent`, all databases are consistent"
+            "WRONGMODE '{what}' needs agreement; bucket '{own}' is available. {advice}"
         ))
     }
 

@@ -120,8 +120,8 @@ fn a_transaction_is_one_barrier_and_its_commands_answer_in_order() {
          INCR a => +QUEUED
          GET a => +QUEUED
          EXEC => *2|-WRONGMODE 'incr' needs agreement; bucket 'redis' is available. Use the consistent bucket \
-             'strong': send SELECT 1. In a cluster that is founded with `--redis consistent`, all databases are \
-                 consistent. For counters and sets that stay available, create a bucket with `--conflict merge`|$1|9",
+             'strong': send SELECT 1. For counters and sets that stay available, create a bucket with \
+                 `--conflict merge`|$1|9",
     );
 }
 

@@ -103,6 +103,7 @@ pub async fn keep(shell: Rc<Shell>, synchronize_clock: impl AsyncFn(&Shell, &str
     };
     shell.engine.borrow_mut().decisions.revision_clock = clock;
     let mut listed = shared.config.listed_buckets();
+    let forms = shared.config.listed_forms();
     let mut has_told_refusal = BTreeSet::new();
     loop {
         rings.mark_unchanged();
@@ -111,7 +112,7 @@ pub async fn keep(shell: Rc<Shell>, synchronize_clock: impl AsyncFn(&Shell, &str
         if written.as_ref() != Some(&current) {
             written = save(&shell, cluster.id(), current).await;
         }
-        listed.retain(|bucket| is_to_create(bucket, &history, &cluster));
+        listed.retain(|bucket| is_to_create(&bucket.name, &forms, &history, &cluster));
         let mut creation = None;
         if !listed.is_empty() && need_majority(&shell).await.is_ok() {
             // One at a time: each creation makes the other commands stale.
@@ -173,12 +174,12 @@ async fn save(shell: &Shell, cluster: u64, remembered: Remembered) -> Option<Rem
     Some(remembered)
 }
 
-/// True if the bucket should be created. Otherwise logs why not, unless it already exists as listed.
-fn is_to_create(listed: &Bucket, history: &BucketHistory, cluster: &Cluster) -> bool {
-    let bucket = &*listed.name;
+/// True if the bucket should be created. Otherwise logs why not, unless it already exists in one of `forms`.
+fn is_to_create(bucket: &str, forms: &[Bucket], history: &BucketHistory, cluster: &Cluster) -> bool {
+    let exists = |form: &Bucket| &*form.name == bucket && cluster.buckets().any(|(other, _)| is_as_listed(other, form));
     match history.use_of(bucket, cluster) {
         NameUse::Never => return true,
-        NameUse::Current if cluster.buckets().any(|(other, _)| is_as_listed(other, listed)) => {}
+        NameUse::Current if forms.iter().any(exists) => {}
         NameUse::Current => tracing::warn!(
             bucket,
             "the bucket exists with other settings than [[buckets]] lists, and keeps them: `torc bucket set` changes \

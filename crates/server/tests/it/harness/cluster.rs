@@ -12,7 +12,7 @@ use super::port_block::PortBlock;
 use super::small_disk::{quick_disk, usual_disk};
 use super::{done, eventually, torc};
 
-/// What a cluster differs in from three nodes with faults allowed.
+/// What a cluster differs in from three nodes with faults allowed and an available database 0.
 pub struct Settings<'a> {
     pub nodes: u16,
     /// Lines of `torc.toml` before its tables.
@@ -72,6 +72,15 @@ impl Cluster {
         for (name, bucket) in settings.buckets {
             cluster.make_bucket(name, bucket);
         }
+        cluster
+    }
+
+    /// Starts a cluster whose files don't set `redis`, so that database 0 is what users get by default.
+    pub fn with_default_databases(settings: &Settings<'_>) -> Self {
+        let mut cluster = Self::configure(settings);
+        cluster.nodes.iter().for_each(|node| node.set("redis", ""));
+        cluster.start_all();
+        cluster.await_voters();
         cluster
     }
 
