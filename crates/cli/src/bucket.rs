@@ -66,11 +66,14 @@ pub struct Settings {
     /// Answers that a write waits for [new buckets: quorum]
     #[arg(long, value_parser = values::quorum)]
     w: Option<String>,
+    /// Count only a key's own replicas towards --r and --w, so that clients read their writes [new buckets: false]
+    #[arg(long, value_name = "true|false", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    strict: Option<bool>,
     /// Time to live of writes that name none: seconds, or a time such as 1h [new buckets: none]
     #[arg(long, value_name = "TIME|none", value_parser = ttl)]
     ttl: Option<Ttl>,
     /// In an available bucket, only whole values and counters get --ttl, or also hashes, sets and all other new keys
-    /// [new buckets: values]
+    /// [new buckets: all]
     #[arg(long, value_parser = ["values", "all"])]
     ttl_for: Option<String>,
     /// For how long an etcd bucket keeps history that no client compacts [new buckets: default, which is 24h]
@@ -136,6 +139,7 @@ impl Settings {
             n_wanted: None,
             r: self.r.as_deref().map(Into::into),
             w: self.w.as_deref().map(Into::into),
+            strict: self.strict,
             conflict: self.conflict.as_deref().map(Into::into),
             durability: self.durability.as_deref().map(Into::into),
             storage: self.storage.as_deref().map(Into::into),

@@ -119,6 +119,7 @@
  * @property {number} n_wanted
  * @property {string} r
  * @property {string} w
+ * @property {boolean} [strict]
  * @property {string} conflict
  * @property {string} durability
  * @property {string} storage

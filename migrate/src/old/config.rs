@@ -180,6 +180,7 @@ fn usual(id: u32, name: &str, mode: Mode, conflict: Conflict) -> Bucket {
         storage: StorageClass::Disk,
         ttl_seconds: None,
         ttl_for: TtlFor::Values,
+        strict: false,
         history_seconds: None,
         script_seconds_max: None,
         value_bytes_max: 1 << 20,

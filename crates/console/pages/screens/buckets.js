@@ -183,7 +183,7 @@ function settings(bucket) {
     ["Items", bucket.items !== undefined && `${count(bucket.items)}, ${size(bucket.bytes ?? 0)}`],
     ["API", bucket.api ?? false],
     ["Replicas", `${replicas(bucket)}, ${places}`],
-    ["Quorums", bucket.mode === "available" && `r = ${bucket.r}, w = ${bucket.w}`],
+    ["Quorums", bucket.mode === "available" && `r = ${bucket.r}, w = ${bucket.w}${bucket.strict ? ", strict" : ""}`],
     ["Conflicts", bucket.mode === "available" && conflicts(bucket)],
     ["Other values", bucket.conflict === "merge" && CONFLICTS.lww],
     ["Storage", `${bucket.storage}, ${bucket.durability}`],

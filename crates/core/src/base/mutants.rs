@@ -23,6 +23,8 @@ torc_txn::planted_bugs! {
     OutlinesTakenForWholeKey: Scenario("outlines::the_first_fields_of_a_hash_are_deleted"),
     /// A strict `EXISTS` answers from summaries, and so writes nothing back.
     StrictReadByOutlines: Scenario("outlines::a_strict_read_writes_back"),
+    /// A request that does not say whether it is strict is sloppy, although its bucket is strict.
+    StrictBucketIgnored: Scenario("strict_buckets::two_replicas_are_down"),
     /// A summary of a range shows writes that are not durable.
     SummaryUndurable: Scenario("listings::a_put_waits_for_the_disk_of_one_replica"),
     /// A listing waits for the replicas that it has asked first, although others could answer.

@@ -152,6 +152,11 @@ pub enum Flaw {
          upgrade finalize`"
     )]
     ScriptTimeNotUpgraded,
+    /// Release 0.5.0 could not read the setting.
+    #[error(
+        "'strict' needs release 0.6.0 in force; upgrade all nodes, and end a hold with `torc cluster upgrade finalize`"
+    )]
+    StrictNotUpgraded,
     /// The time for scripts is out of range, or the bucket runs none.
     #[error(
         "'script_seconds_max' can be {} to {}, in a consistent bucket with the 'api' keys",
@@ -227,6 +232,7 @@ fn check_consistent(bucket: &Bucket) -> Result<(), Flaw> {
         ("siblings_max", bucket.siblings_max == SIBLINGS_MAX),
         ("r", bucket.r == QuorumSize::Quorum),
         ("w", bucket.w == QuorumSize::Quorum),
+        ("strict", !bucket.strict),
     ];
     let other = settings.into_iter().find(|(_, is_default)| !is_default);
     other.map_or(Ok(()), |(name, _)| Err(Flaw::OnlyAvailable(name)))
@@ -394,6 +400,9 @@ impl Cluster {
         }
         if bucket.has_new_quota() && !self.has_feature(features::RELEASE_0_5) {
             return Err(Flaw::QuotaNotUpgraded);
+        }
+        if bucket.strict && !self.has_feature(features::RELEASE_0_6) {
+            return Err(Flaw::StrictNotUpgraded);
         }
         Ok(())
     }

@@ -43,6 +43,8 @@ const WITH_QUOTAS: u64 = 1 << 38;
 const WITH_HISTORY: u64 = 1 << 39;
 /// Added to the id of a bucket with `script_seconds_max`, which follows those.
 const WITH_SCRIPT_TIME: u64 = 1 << 40;
+/// Added to the id of a strict bucket.
+const STRICT: u64 = 1 << 41;
 /// A member's flag: it was removed. The flags share the byte that every release has for `is_gone`.
 const GONE: u8 = 1;
 /// A member's flag: the name of its machine follows.
@@ -119,6 +121,7 @@ impl Packed for Bucket {
             + SPLIT * u64::from(self.groups > 0)
             + ORDERED_BY_KEY * u64::from(self.pipeline_order == PipelineOrder::Key)
             + OF_ETCD * u64::from(self.api == Api::Etcd)
+            + STRICT * u64::from(self.strict)
             + TTL_FOR_ALL * u64::from(self.ttl_for == TtlFor::All);
         (u64::from(self.id.0) + flags).pack(out);
         (self.name.clone(), self.mode, self.n).pack(out);
@@ -156,6 +159,7 @@ impl Packed for Bucket {
                     | ORDERED_BY_KEY
                     | OF_ETCD
                     | TTL_FOR_ALL
+                    | STRICT
                     | WITH_QUOTAS
                     | WITH_HISTORY
                     | WITH_SCRIPT_TIME))
@@ -207,6 +211,7 @@ impl Packed for Bucket {
             n,
             r,
             w,
+            strict: first & STRICT != 0,
             conflict,
             durability,
             storage,
@@ -419,6 +424,19 @@ mod tests {
             ..Bucket::consistent(BucketId(5), "c")
         };
         let bytes = b"\x01\x85\x80\x80\x80\x80\x04\x01c\x02\x03\x06quorum\x06quorum\x02\x01\x01\x00\x80\x80\x40\x64";
+        assert_eq!(
+            (&to_bytes(1, &bucket)[..], from_bytes(1, bytes)),
+            (&bytes[..], Some(bucket))
+        );
+    }
+
+    #[test]
+    fn a_strict_bucket_has_these_bytes_for_ever() {
+        let bucket = Bucket {
+            strict: true,
+            ..Bucket::available(BucketId(5), "c", Conflict::Lww)
+        };
+        let bytes = b"\x01\x85\x80\x80\x80\x80\x40\x01c\x01\x03\x06quorum\x06quorum\x02\x01\x01\x00\x80\x80\x40\x64";
         assert_eq!(
             (&to_bytes(1, &bucket)[..], from_bytes(1, bytes)),
             (&bytes[..], Some(bucket))

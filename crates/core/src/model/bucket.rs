@@ -168,6 +168,8 @@ pub struct Bucket {
     pub r: QuorumSize,
     /// The default write quorum.
     pub w: QuorumSize,
+    /// True if requests are [strict](crate::model::command::Options::strict) by default.
+    pub strict: bool,
     /// How concurrent writes are resolved. It is fixed at creation.
     pub conflict: Conflict,
     pub durability: Durability,
@@ -242,6 +244,14 @@ impl Bucket {
         }
     }
 
+    /// Gives a bucket that is yet to be created the rule of new buckets: its `ttl`, also one that is set later, covers
+    /// every type. Only last-writer-wins registers have writes that [`TtlFor::Values`] leaves out.
+    pub fn let_ttl_cover_all(&mut self) {
+        if self.mode == Mode::Available && self.conflict.is_lww() {
+            self.ttl_for = TtlFor::All;
+        }
+    }
+
     /// The bucket's name in status and metrics, which no other bucket has.
     #[must_use]
     pub fn label(&self) -> String {
@@ -283,6 +293,7 @@ impl Bucket {
             n: 3,
             r: QuorumSize::Quorum,
             w: QuorumSize::Quorum,
+            strict: false,
             conflict,
             durability: Durability::Synced,
             storage: StorageClass::Disk,

@@ -10,7 +10,9 @@ use torc_txn::Job;
 
 use crate::base::id::{BucketId, ClientRequestId, RequestId};
 use crate::base::limits::PAGE_ITEMS_MAX;
+use crate::base::mutants::{Mutant, active};
 use crate::base::time::Wall;
+use crate::model::bucket::{Bucket, Catalog};
 use crate::model::causality::{Context, Record, Value};
 use crate::model::keyspace::{Update, Want};
 use crate::model::quorum::QuorumSize;
@@ -42,6 +44,8 @@ pub struct Options {
     pub write: Option<QuorumSize>,
     /// Only replicas count for the quorum, not fallbacks, and a read writes its result back before it answers.
     pub strict: bool,
+    /// The request does not become strict by its bucket's setting. Only the client's own node knows this.
+    pub is_sloppy: bool,
     /// A follower of a consistent bucket may answer a read from its own records. Available buckets ignore it.
     pub stale: bool,
     /// In a split bucket, a pipeline keeps only the order of each slot, and its groups work side by side. The outcome
@@ -59,6 +63,15 @@ pub struct Options {
     pub leader_wait: LeaderWait,
     /// The timeout in milliseconds; the default if `None`.
     pub timeout_ms: Option<u32>,
+}
+
+impl Options {
+    /// True if the request is strict by its own choice, or by its bucket's.
+    #[must_use]
+    #[inline]
+    pub(crate) fn is_strict_in(&self, bucket: &Bucket) -> bool {
+        self.strict || (bucket.strict && !self.is_sloppy && !active(Mutant::StrictBucketIgnored))
+    }
 }
 
 /// How long a call to a consistent bucket waits while its node knows no leader.
@@ -427,6 +440,24 @@ impl Command {
             | Self::Inspect(Inspect { options, .. })
             | Self::Import(Import { options, .. })
             | Self::Call(Call { options, .. }) => options.is_continued = true,
+        }
+    }
+
+    /// Makes a client's request to a strict bucket strict, unless it has asked not to be. The items of a batch and of a
+    /// clear follow when they begin. Backups and exports choose for themselves, so that they can read a lone replica.
+    #[inline]
+    pub(crate) fn follow_strictness(&mut self, catalog: &Catalog) {
+        let (bucket, options) = match self {
+            Self::Get(Get { target, options })
+            | Self::Put(Put { target, options, .. })
+            | Self::Update(UpdateKey { target, options, .. })
+            | Self::View(ViewKey { target, options, .. }) => (target.bucket, options),
+            Self::Keys(keys) if matches!(keys.want, KeysWant::Whole(_)) => return,
+            Self::List(List { bucket, options, .. }) | Self::Keys(Keys { bucket, options, .. }) => (*bucket, options),
+            Self::Batch(_) | Self::Clear(_) | Self::Inspect(_) | Self::Import(_) | Self::Call(_) => return,
+        };
+        if let Some(bucket) = catalog.bucket(bucket) {
+            options.strict = options.is_strict_in(bucket);
         }
     }
 

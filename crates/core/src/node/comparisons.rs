@@ -100,7 +100,7 @@ impl Node {
             && (1..=PARTITION_KEY_BYTES_MAX).contains(&key.len())
             && sort.len() <= SORT_KEY_BYTES_MAX;
         // While the ring is in doubt, `Node::begin` decides which reads must wait.
-        if !is_legal || options.strict || self.doubts_ring_until.is_some() {
+        if !is_legal || options.is_strict_in(bucket) || self.doubts_ring_until.is_some() {
             return None;
         }
         let r = options.read.unwrap_or(bucket.r);

@@ -24,9 +24,13 @@ use crate::site::local::{Origin, RunsAt};
 
 impl Node {
     /// Begins a command whose outcome goes to `origin`: here, or at a replica if this node may not run it.
-    pub(super) fn begin(&mut self, origin: Origin, command: Command, deadline: Time, runs_at: RunsAt) {
+    pub(super) fn begin(&mut self, origin: Origin, mut command: Command, deadline: Time, runs_at: RunsAt) {
         if let Command::Call(call) = command {
             return self.consistent.call(origin, call, deadline, &mut self.site);
+        }
+        // The node that has forwarded a command has decided whether it is strict.
+        if !matches!(origin, Origin::Forwarder(..)) {
+            command.follow_strictness(&self.site.catalog);
         }
         if runs_at == RunsAt::Anywhere && self.waits_for_ring(&command) {
             let deadline = if active(Mutant::PostponedPastDeadline) {

@@ -24,6 +24,7 @@ const R_ALL: Options = Options {
     stale: false,
     by_key: false,
     is_bulk: false,
+    is_sloppy: false,
     is_continued: false,
     needs_no_value: false,
     leader_wait: LeaderWait::Usual,

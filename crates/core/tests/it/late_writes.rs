@@ -17,6 +17,7 @@ const ALL: Options = Options {
     stale: false,
     by_key: false,
     is_bulk: false,
+    is_sloppy: false,
     is_continued: false,
     needs_no_value: false,
     leader_wait: LeaderWait::Usual,

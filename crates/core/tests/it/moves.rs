@@ -20,6 +20,7 @@ const STRICT: Options = Options {
     stale: false,
     by_key: false,
     is_bulk: false,
+    is_sloppy: false,
     is_continued: false,
     needs_no_value: false,
     leader_wait: LeaderWait::Usual,

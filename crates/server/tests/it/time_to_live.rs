@@ -82,12 +82,13 @@ fn a_node_whose_clock_is_an_hour_behind_counts_from_its_peers_time() {
 }
 
 #[test]
-fn with_ttl_for_all_every_new_key_gets_the_buckets_ttl() {
+fn every_new_key_gets_the_ttl_of_a_new_bucket() {
     let cluster = Cluster::start(&Settings {
+        tables: "[[buckets]]\nname = \"listed\"\nconflict = \"lww\"\nttl_seconds = 1000\n",
         buckets: &[
-            ("values", r#"{"conflict":"merge","ttl":1000}"#),
-            ("merge", r#"{"conflict":"merge","ttl":1000,"ttl_for":"all"}"#),
-            ("lww", r#"{"conflict":"lww","ttl":1000,"ttl_for":"all"}"#),
+            ("values", r#"{"conflict":"merge","ttl":1000,"ttl_for":"values"}"#),
+            ("merge", r#"{"conflict":"merge","ttl":1000}"#),
+            ("lww", r#"{"conflict":"lww","ttl":1000}"#),
             ("consistent", r#"{"mode":"consistent","ttl":1000,"ttl_for":"all"}"#),
         ],
         ..Settings::default()
@@ -105,6 +106,7 @@ fn with_ttl_for_all_every_new_key_gets_the_buckets_ttl() {
         ("values", &writes[..], -1..=-1),
         ("merge", &writes[..], 900..=1_000),
         ("lww", &writes[..5], 900..=1_000),
+        ("listed", &writes[..5], 900..=1_000),
         ("consistent", &writes[..], 900..=1_000),
     ] {
         let mut client = cluster[0].database(0);

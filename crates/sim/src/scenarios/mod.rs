@@ -48,6 +48,7 @@ mod splits;
 mod stale_reads;
 mod stalls;
 mod starts;
+mod strict_buckets;
 mod tables;
 mod tombstones;
 mod trims;
@@ -263,6 +264,7 @@ const SCENARIOS: &[(&str, Scenario)] = named![
     starts::a_wiped_node_is_given_an_old_ring,
     starts::an_old_disk_loses_the_peers_that_know_better,
     starts::the_ring_comes_after_the_deadline,
+    strict_buckets::two_replicas_are_down,
     tables::the_deletion_of_items_is_not_committed,
     tombstones::a_copy_stands_still,
     tombstones::a_former_fallback_is_restored_just_before_a_collection,

@@ -92,6 +92,7 @@ pub(super) fn unpack(forward: v1::Forward) -> Result<Command, WireError> {
     };
     let options = forward.options.ok_or(WireError::Malformed)?;
     let options = Options {
+        is_sloppy: false,
         is_continued: false,
         needs_no_value: false,
         leader_wait: LeaderWait::Usual,

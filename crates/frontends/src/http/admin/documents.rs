@@ -45,6 +45,7 @@ impl BucketView {
             n_wanted: bucket.n,
             r: bucket.r.as_text(),
             w: bucket.w.as_text(),
+            strict: bucket.strict.then_some(true),
             conflict: match bucket.conflict {
                 Conflict::Siblings => ConflictRule::Siblings,
                 Conflict::Lww => ConflictRule::Lww,

@@ -40,12 +40,15 @@ pub struct BucketView {
     pub r: String,
     /// Answers a write waits for.
     pub w: String,
+    /// Whether requests are strict by default. It is left out for false.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub strict: Option<bool>,
     pub conflict: ConflictRule,
     pub durability: DurabilityLevel,
     pub storage: StorageKind,
     /// Seconds that a write without a ttl lives; null for ever.
     pub ttl: Option<u64>,
-    /// Which writes get that ttl. It is left out for `values`, the default.
+    /// Which writes get that ttl. It is left out for `values`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ttl_for: Option<TtlScope>,
     /// Seconds for which an etcd bucket keeps its history. It is left out for the default, a day.
@@ -185,6 +188,9 @@ pub struct BucketSettings {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("type" = ["integer", "string"]))]
     pub w: Option<Value>,
+    /// Makes the requests to an available bucket strict by default.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub strict: Option<bool>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub conflict: Option<ConflictRule>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -194,7 +200,7 @@ pub struct BucketSettings {
     /// Null takes the time to live away.
     #[serde(deserialize_with = "given", skip_serializing_if = "Option::is_none")]
     pub ttl: Option<Ttl>,
-    /// With `all`, the hashes and sets of an available bucket get the time to live too.
+    /// With `all`, as in a new bucket, the hashes and sets of an available bucket get the time to live too.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ttl_for: Option<TtlScope>,
     /// Seconds for which an etcd bucket keeps its history. Null is the default, a day.

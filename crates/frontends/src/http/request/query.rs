@@ -245,6 +245,7 @@ impl Query {
             stale: self.stale,
             by_key: false,
             is_bulk: false,
+            is_sloppy: self.strict == Some(false) || matches!(self.consistency, Some(Consistency::Eventual)),
             is_continued: false,
             needs_no_value: false,
             leader_wait: LeaderWait::Usual,

@@ -161,6 +161,48 @@ fn a_ttl_can_be_for_all_keys_once_the_upgrade_is_final() {
 }
 
 #[test]
+fn the_ttl_of_a_new_bucket_is_for_all_keys_and_a_copy_keeps_its_rule() {
+    use torc_core::base::features::{ALL, OF_0_4};
+    let mut cluster = having(ALL);
+    for conflict in ["lww", "merge"] {
+        put(&mut cluster, conflict, &json!({ "conflict": conflict })).expect("it is valid");
+        let later = put(&mut cluster, conflict, &json!({ "ttl": 60 })).expect("it is valid");
+        assert_eq!(later["ttl_for"], "all");
+    }
+    let mut existing = put(&mut cluster, "redis", &json!({ "ttl": 60 })).expect("it is valid");
+    assert_eq!(existing.get("ttl_for"), None);
+    existing["name"] = "imported".into();
+    assert_eq!(put(&mut cluster, "imported", &existing).expect("it is valid"), existing);
+    let unread = put(&mut having(OF_0_4), "b", &json!({ "conflict": "lww" })).expect("0.4.0 can read it");
+    assert_eq!(unread.get("ttl_for"), None);
+}
+
+#[test]
+fn an_available_bucket_can_be_strict_once_the_upgrade_is_final() {
+    use torc_core::base::features::{ALL, OF_0_5};
+    let strict = json!({ "strict": true });
+    let mut old = having(OF_0_5);
+    let mut new = having(ALL);
+    let refusal = put(&mut old, "default", &strict).expect_err("0.5.0 could not read it");
+    assert!(String::from_utf8_lossy(&refusal.body).contains("torc cluster upgrade finalize"));
+    assert_eq!(put(&mut new, "default", &strict).expect("it is final")["strict"], true);
+    let mut shown = put(&mut new, "default", &json!({})).expect("nothing changes");
+    shown["name"] = "imported".into();
+    assert_eq!(put(&mut new, "imported", &shown).expect("it is valid")["strict"], true);
+    // Restores reach the cluster group without this route.
+    let bucket = new.bucket_named("default").expect("it is there").clone();
+    let command = old.to_adjust(bucket, torc_core::cluster::ring::Wanted::Copies(3));
+    let refusal = old
+        .apply(old.epoch() + 1, command)
+        .expect_err("0.5.0 could not read it");
+    assert!(refusal.to_string().contains("'strict'"));
+    let refusal = put(&mut new, "strong", &strict).expect_err("it has no fallbacks");
+    assert!(String::from_utf8_lossy(&refusal.body).contains("leave 'strict' out"));
+    let sloppy = put(&mut new, "default", &json!({ "strict": false })).expect("the default");
+    assert_eq!(sloppy.get("strict"), None);
+}
+
+#[test]
 fn a_bucket_can_merge_once_all_nodes_are_upgraded() {
     use torc_core::base::features::{ALL, MERGING};
     let mut old = having(ALL - MERGING);

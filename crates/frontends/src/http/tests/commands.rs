@@ -40,12 +40,16 @@ fn consistency_is_a_name_for_quorums() {
         strict,
         ..Options::default()
     };
+    let sloppy = |read| Options {
+        is_sloppy: true,
+        ..of(read, false)
+    };
     let cases = [
         ("", of(None, false)),
         ("strict=true", of(None, true)),
-        ("strict=false", of(None, false)),
+        ("strict=false", sloppy(None)),
         ("r=2", of(Some(QuorumSize::Count(2)), false)),
-        ("consistency=eventual", of(Some(QuorumSize::One), false)),
+        ("consistency=eventual", sloppy(Some(QuorumSize::One))),
         ("consistency=quorum", of(Some(QuorumSize::Quorum), false)),
         ("consistency=quorum&strict=1", of(Some(QuorumSize::Quorum), true)),
         ("consistency=strong", of(Some(QuorumSize::Quorum), true)),
@@ -70,6 +74,7 @@ fn deadlines_and_w_reach_the_core() {
             stale: false,
             by_key: false,
             is_bulk: false,
+            is_sloppy: false,
             is_continued: false,
             needs_no_value: false,
             leader_wait: LeaderWait::Usual,

@@ -67,6 +67,7 @@ pub fn log(entry: u64, command: &Command, ring: &Ring) {
             n = wanted.copies(),
             r = bucket.r.as_text(),
             w = bucket.w.as_text(),
+            strict = bucket.strict,
             ttl = bucket.ttl_seconds,
             ttl_for = ?bucket.ttl_for,
             value_bytes_max = bucket.value_bytes_max,

@@ -16,6 +16,7 @@ use torc_core::cluster::handshake::{Bootstrap, Hello, Next, Reply};
 use torc_core::cluster::ring::Wanted;
 use torc_core::cluster::{Cluster, Member, Snapshot, Upgrade};
 use torc_core::metadata::group::known;
+use torc_core::model::bucket::Bucket;
 use torc_core::model::storage::{LogChange, StoreOp, StoreReply};
 use torc_host::config::{Config, peer_address};
 use torc_host::data_dir::departure::Departure;
@@ -203,7 +204,13 @@ async fn find_cluster(
                     members = members.len(),
                     "this node founds a cluster"
                 );
-                let buckets = config.first_buckets(&members);
+                let mut buckets = config.first_buckets(&members);
+                if members
+                    .iter()
+                    .all(|member| member.features & features::RELEASE_0_5 != 0)
+                {
+                    buckets.iter_mut().for_each(Bucket::let_ttl_cover_all);
+                }
                 let mut cluster = Cluster::found(seed(), config.partitions, members, buckets);
                 // A node that takes only TLS has reached all founders over TLS, so the cluster is secured from the
                 // start.

@@ -161,6 +161,9 @@ impl BucketChange {
         if has_script_time && !cluster.has_feature(features::RELEASE_0_5) {
             return Err(Problem::bad_request(Flaw::ScriptTimeNotUpgraded.to_string()));
         }
+        if settings.strict == Some(true) && !cluster.has_feature(features::RELEASE_0_6) {
+            return Err(Problem::bad_request(Flaw::StrictNotUpgraded.to_string()));
+        }
         if self.from.is_some() && settings.api != Some(BucketApi::Etcd) {
             return Err(Problem::bad_request("'from' needs the 'api' etcd; leave it out"));
         }
@@ -191,7 +194,7 @@ impl BucketChange {
             // defaults.
             None if let Some(unused) = cluster.unused_named(name) => {
                 let wanted = self.settings.wanted(cluster.wanted_by_unused())?;
-                Ok(cluster.to_create(self.settings.over(&unused)?, wanted))
+                Ok(cluster.to_create(self.settings.new_bucket(&unused, cluster)?, wanted))
             }
             None if self.must_exist => Err(Problem::no_such_bucket(name)),
             None => {
@@ -200,7 +203,7 @@ impl BucketChange {
                     Some(BucketMode::Consistent) => Bucket::consistent(BucketId(0), name),
                     Some(_) | None => Bucket::available(BucketId(0), name, Conflict::Siblings),
                 };
-                let mut bucket = self.settings.over(&defaults)?;
+                let mut bucket = self.settings.new_bucket(&defaults, cluster)?;
                 bucket.set_base_revision(self.from.unwrap_or(0));
                 let wanted = self.settings.wanted(Wanted::Copies(bucket.n))?;
                 Ok(cluster.to_create(bucket, wanted))
@@ -225,6 +228,17 @@ impl BucketSettings {
             ..Self::default()
         };
         *self == quota && (self.bytes_max.is_some() || self.requests_max.is_some())
+    }
+
+    /// A bucket to create, with these settings in place of the defaults.
+    fn new_bucket(&self, defaults: &Bucket, cluster: &Cluster) -> Result<Bucket, Problem> {
+        let mut bucket = self.over(defaults)?;
+        // An import sends what GET has shown of a bucket, which has both counts and leaves out the `ttl_for` values.
+        let is_as_shown = self.n.is_some() && self.n_wanted.is_some();
+        if self.ttl_for.is_none() && !is_as_shown && cluster.has_feature(features::RELEASE_0_5) {
+            bucket.let_ttl_cover_all();
+        }
+        Ok(bucket)
     }
 
     /// The bucket `old` with these settings applied.
@@ -268,6 +282,7 @@ impl BucketSettings {
             api: choice("api", &self.api, apis, old.api)?,
             r: quorum("r", &self.r, old.r)?,
             w: quorum("w", &self.w, old.w)?,
+            strict: self.strict.unwrap_or(old.strict),
             conflict: choice("conflict", &self.conflict, conflicts, old.conflict)?,
             durability: choice("durability", &self.durability, durabilities, durability)?,
             storage,
