@@ -18,7 +18,6 @@ use crate::model::causality::{
     Version, token,
 };
 use crate::model::key::RecordKey;
-use crate::model::keyspace::Resets;
 use crate::model::outcome::{Cause, Failure};
 use crate::site::Site;
 use crate::site::actor::Lineage;
@@ -99,7 +98,7 @@ fn incremented(key: &RecordKey, update: Registers, current: Option<&Arc<Record>>
     let steps = std::mem::take(&mut registers.shares);
     record.merge(&registers);
     for steps in steps.as_slice() {
-        if update.resets == Resets::ByTime {
+        if !update.resets.are_observed() {
             increments::add(key, &mut record, *steps, site);
             continue;
         }

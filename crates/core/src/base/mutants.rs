@@ -51,6 +51,10 @@ torc_txn::planted_bugs! {
     ChainShrinks: Scenario("chains::a_chain_is_cut_short_when_it_is_computed_again"),
     /// New fields of an expired hash hide all others up to the present.
     HashClearedAtPresent: Scenario("cleared_hashes::two_replicas_fill_an_expired_hash_again"),
+    /// New fields of an expired hash hide all others up to the last `HDEL`.
+    HashClearedUpToTombstone: Scenario("cleared_hashes::two_replicas_fill_an_expired_hash_again"),
+    /// A delete in an `lww` bucket writes no tombstone for a key or a field that it has not found.
+    UnseenNotDeleted: Scenario("cleared_hashes::a_delete_misses_an_earlier_write"),
     /// New fields of an expired hash hide the old ones only up to its expiry, although one has a later clock.
     ExpiredFieldsUnscanned: Scenario("cleared_hashes::a_fast_clock_has_written_a_field"),
     /// The fields of an expired hash are cleared although its next life has arrived since its head was read.

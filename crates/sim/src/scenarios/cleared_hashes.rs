@@ -12,7 +12,7 @@ use torc_core::model::quorum::QuorumSize::{self, All, LocalQuorum, One};
 
 use crate::scenarios::fixture::{A, B, BUCKET, Fixture};
 
-/// Neither hears of the other's new fields, and the second begins seconds after the first.
+/// Neither hears of the other's new fields, and the second begins seconds after the first, with an `HDEL`.
 pub(crate) fn two_replicas_fill_an_expired_hash_again(seed: u64) {
     let mut fixture = fixture_of(seed);
     set(&mut fixture, A, "old", All);
@@ -21,9 +21,33 @@ pub(crate) fn two_replicas_fill_an_expired_hash_again(seed: u64) {
     set(&mut fixture, A, "a", One);
     fixture.kill(A);
     fixture.start(B);
+    fixture.update(B, Update::HashDel(vec!["none".into()]), One);
     set(&mut fixture, B, "b", One);
     fixture.start(A);
     assert_eq!(fields(&mut fixture, A), ["a", "b"]);
+}
+
+/// A replica deletes what only the other one holds. That is gone in an `lww` bucket, and stays in a merging one.
+pub(crate) fn a_delete_misses_an_earlier_write(seed: u64) {
+    let in_the_past = Update::Expire {
+        at: Wall(1),
+        condition: ExpireIf::Always,
+    };
+    for delete in [Update::Del, Update::HashDel(vec!["unseen".into()]), in_the_past] {
+        let mut fixture = fixture_of(seed);
+        fixture.kill(B);
+        set(&mut fixture, A, "unseen", One);
+        fixture.kill(A);
+        fixture.start(B);
+        fixture.update(B, delete.clone(), One);
+        fixture.start(A);
+        set(&mut fixture, A, "new", All);
+        let expected = match conflict_of(seed) {
+            Conflict::Lww => &["new"][..],
+            _ => &["new", "unseen"],
+        };
+        assert_eq!(fields(&mut fixture, A), expected, "{delete:?}");
+    }
 }
 
 /// One data centre's new field reaches the other at some moment of that one's first write to the expired hash.
@@ -54,10 +78,10 @@ pub(crate) fn the_next_life_of_a_hash_arrives_during_a_write(seed: u64) {
 
 /// The fields are dated an hour ahead, each later than the one before, and fill more than a first read.
 pub(crate) fn a_fast_clock_has_written_a_field(seed: u64) {
-    for is_deleted in [false, true] {
+    for (is_expired, is_deleted) in [(true, false), (false, true), (true, true)] {
         let mut fixture = fixture_of(seed);
         set(&mut fixture, A, "old", All);
-        if !is_deleted {
+        if is_expired {
             expire(&mut fixture, A);
         }
         let ahead = fixture.wall_after_ms(3_600_000);
@@ -73,19 +97,26 @@ pub(crate) fn a_fast_clock_has_written_a_field(seed: u64) {
             fixture.update(A, Update::Del, All);
         }
         set(&mut fixture, A, "new", All);
-        assert_eq!(fields(&mut fixture, A), ["new"], "deleted: {is_deleted}");
+        assert_eq!(
+            fields(&mut fixture, A),
+            ["new"],
+            "expired: {is_expired}, deleted: {is_deleted}"
+        );
+    }
+}
+
+fn conflict_of(seed: u64) -> Conflict {
+    if seed.is_multiple_of(2) {
+        Conflict::Lww
+    } else {
+        Conflict::Merge
     }
 }
 
 fn fixture_of(seed: u64) -> Fixture {
-    let conflict = if seed.is_multiple_of(2) {
-        Conflict::Lww
-    } else {
-        Conflict::Merge
-    };
     let bucket = Bucket {
         n: 2,
-        ..Bucket::available(BucketId(1), BUCKET, conflict)
+        ..Bucket::available(BucketId(1), BUCKET, conflict_of(seed))
     };
     Fixture::with_replicas(seed, &[A, B], bucket)
 }

@@ -94,6 +94,7 @@ const SCENARIOS: &[(&str, Scenario)] = named![
     bulk::an_import_shares_a_narrow_link,
     bulk::an_import_waits_for_slow_syncs,
     chains::a_chain_is_cut_short_when_it_is_computed_again,
+    cleared_hashes::a_delete_misses_an_earlier_write,
     cleared_hashes::a_fast_clock_has_written_a_field,
     cleared_hashes::the_next_life_of_a_hash_arrives_during_a_write,
     cleared_hashes::two_replicas_fill_an_expired_hash_again,

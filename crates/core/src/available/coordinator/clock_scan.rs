@@ -40,7 +40,7 @@ impl ClockScan {
             return state;
         }
         let gathered = &self.page.gathered;
-        self.highest = self.highest.max(gathered.highest());
+        self.highest = self.highest.max(gathered.highest_to_hide());
         self.has_live_head |= (gathered.head.as_ref()).is_some_and(|head| !head.is_expired(site.expiry_wall()));
         self.want = match gathered.next.clone() {
             Some(next) if site.now.time < self.ends_at => Want::AllFields(Position::continuing_at(Some(next), None)),

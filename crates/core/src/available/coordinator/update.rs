@@ -27,6 +27,7 @@ use crate::available::observed_removes;
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::{Hlc, Time, Wall};
 use crate::cluster;
+use crate::model::bucket::Conflict;
 use crate::model::causality::{LwwRecord, Timestamp};
 use crate::model::command::{Command, UpdateKey};
 use crate::model::keyspace::{self, Chain, NextTimestamp, Resets, Update, Want};
@@ -336,6 +337,7 @@ impl Updating {
         let has_observed = (gathering.gathered.head.as_ref()).is_some_and(|head| head.observed.is_some());
         let resets = match has_observed || observed_removes::are_in_force(&self.plan.bucket, site) {
             true => Resets::Observed,
+            false if self.plan.bucket.conflict == Conflict::Lww => Resets::Blind,
             false => Resets::ByTime,
         };
         let mut timestamps = Timestamps {

@@ -17,7 +17,6 @@ use crate::base::mutants::{Mutant, active};
 use crate::model::bucket::{Conflict, Durability};
 use crate::model::causality::{ActorEpochs, LwwRecord, Record, Timestamp};
 use crate::model::key::RecordKey;
-use crate::model::keyspace::Resets;
 use crate::model::storage::{Space, Write};
 use crate::protocol::message::{Message, WriteReply, WriteResult};
 use crate::site::Site;
@@ -270,7 +269,7 @@ pub(super) fn sent_timestamp(change: &Change) -> Option<Timestamp> {
         // An expiry alone has no value that could lose, and observed removes leave other writers' shares alone.
         Change::Registers(update) => {
             let timestamp = update.registers.timestamp;
-            let goes_by_time = update.resets == Resets::ByTime || update.registers.floor() >= timestamp.hlc;
+            let goes_by_time = !update.resets.are_observed() || update.registers.floor() >= timestamp.hlc;
             (timestamp != Timestamp::ZERO && goes_by_time).then_some(timestamp)
         }
         Change::Note(_) | Change::Put(_) | Change::Gc(_) | Change::Collect(_) | Change::Fold(..) => None,

@@ -48,13 +48,18 @@ impl Key<'_> {
 
     pub(super) fn remove_fields(&mut self, kind: KeyKind, fields: &[Bytes]) -> Result<UpdateReply, Cause> {
         self.check_kind(kind)?;
-        let mut shown: Vec<&Bytes> = fields.iter().filter(|field| self.shows(field)).collect();
-        shown.sort_unstable();
-        shown.dedup();
-        for field in &shown {
-            self.remove_field(field, true);
+        let mut named = Vec::from_iter(fields);
+        named.sort_unstable();
+        named.dedup();
+        let mut removed = 0;
+        for field in named {
+            let shows = self.shows(field);
+            if shows || self.deletes_unseen() {
+                self.remove_field(field, true);
+            }
+            removed += i64::from(shows);
         }
-        Ok(UpdateReply::Integer(shown.len() as i64))
+        Ok(UpdateReply::Integer(removed))
     }
 
     /// Fails if the key exists with another type.
@@ -81,7 +86,7 @@ impl Key<'_> {
             // The new head cancels the expiry that hides the old fields, so `cleared_at` must hide them instead. The
             // present would also hide what another data centre has added to the key's next life.
             let expired_at = self.gathered.head.as_ref().and_then(|head| head.expiry_clock());
-            let old_up_to = self.gathered.highest().max(expired_at.unwrap_or_default());
+            let old_up_to = self.gathered.highest_to_hide().max(expired_at.unwrap_or_default());
             cleared_at = if active(Mutant::HashClearedAtPresent) {
                 head.timestamp.hlc
             } else {

@@ -142,7 +142,21 @@ impl Gathered {
     /// The highest clock in what was gathered: what an update's timestamps must exceed.
     #[must_use]
     pub fn highest(&self) -> Hlc {
-        let records = self.head.iter().chain(self.fields.values());
+        self.highest_with(self.fields.values())
+    }
+
+    /// As [`Self::highest`], without the tombstones of fields. An `HDEL` writes one even after its key has expired,
+    /// and a clear up to that clock would hide what another data centre has added to the key's next life.
+    #[must_use]
+    pub(crate) fn highest_to_hide(&self) -> Hlc {
+        let needs_hiding = |field: &&Arc<LwwRecord>| {
+            field.has_content() || field.observed.is_some() || active(Mutant::HashClearedUpToTombstone)
+        };
+        self.highest_with(self.fields.values().filter(needs_hiding))
+    }
+
+    fn highest_with<'a>(&'a self, fields: impl Iterator<Item = &'a Arc<LwwRecord>>) -> Hlc {
+        let records = self.head.iter().chain(fields);
         records
             .map(|record| record.highest())
             .max()
@@ -317,7 +331,9 @@ pub(crate) fn needs_all_clocks(update: &Update, read: &Want, gathered: &Gathered
         // The read also has the fields of the updates that share it.
         let names_fields = matches!(read, Want::Fields(fields) if !fields.is_empty());
         let is_outlived = Head::of(gathered, wall).kind != Kind::Expired;
-        return (is_outlived || (names_fields && !update.frees_space())) && !active(Mutant::ExpiredFieldsUnscanned);
+        if is_outlived || (names_fields && !update.frees_space()) {
+            return !active(Mutant::ExpiredFieldsUnscanned);
+        }
     }
     !gathered.whole
         && !gathered.fields.is_empty()

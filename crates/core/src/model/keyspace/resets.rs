@@ -16,13 +16,24 @@ use crate::model::keyspace::update::{Key, head_write, registers_of};
 /// What `DEL`, `GETSET` and an expiry remove.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Resets {
-    /// All that has a lower timestamp.
+    /// All that has a lower timestamp. A delete writes its tombstone even if it finds nothing, since a hint or a
+    /// replica outside its quorum may hold an earlier write.
+    Blind,
+    /// All that has a lower timestamp, if they find anything. Merging buckets follow this rule before release 0.5.0.
     ByTime,
     /// The writes that they have seen. In a hash, that is each node's writes up to the last one that the head has.
     Observed,
     /// As `Observed`, in a transaction that has read what it resets. Its `SET` is observed too, and its `DEL` of a
     /// hash that it has read whole takes no field that it has not read.
     Draining,
+}
+
+impl Resets {
+    /// True if they take only the writes that they have seen.
+    #[must_use]
+    pub(crate) fn are_observed(self) -> bool {
+        matches!(self, Self::Observed | Self::Draining)
+    }
 }
 
 /// The registers that take all of a key that has expired. `None` if there is nothing.
@@ -51,7 +62,11 @@ pub(super) fn taking_expired(gathered: &Gathered, wall: Wall) -> Option<LwwRecor
 
 impl Key<'_> {
     pub(super) fn is_observing(&self) -> bool {
-        self.resets != Resets::ByTime
+        self.resets.are_observed()
+    }
+
+    pub(super) fn deletes_unseen(&self) -> bool {
+        self.resets == Resets::Blind && !active(Mutant::UnseenNotDeleted)
     }
 
     /// The timestamp of a key's type, or of an expiry that no client has named. It lies just above what was read, so
@@ -92,11 +107,12 @@ impl Key<'_> {
 
     /// Takes the shares of a field that were read. A tombstone also removes its value.
     pub(super) fn remove_field(&mut self, name: &Bytes, needs_tombstone: bool) {
-        let mut registers = self.gathered.fields[name].taking_all();
+        let Some(sort_key) = field_sort_key(name) else { return };
+        let read = self.gathered.fields.get(name);
+        let mut registers = read.map(|field| field.taking_all()).unwrap_or_default();
         if needs_tombstone {
             registers.merge(&registers_of(self.timestamps.stamp(), Payload::Tombstone, None));
         }
-        let sort_key = field_sort_key(name).expect("a field that was read has a sort key");
         self.writes.push((sort_key, registers));
     }
 

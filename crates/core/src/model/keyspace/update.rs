@@ -37,7 +37,7 @@ pub trait NextTimestamp {
 
     /// The rules that the update's resets follow.
     fn resets(&self) -> Resets {
-        Resets::ByTime
+        Resets::Blind
     }
 }
 
@@ -80,9 +80,7 @@ pub fn apply(
 ) -> Result<Applied, Cause> {
     let resets = timestamps.resets();
     let mut record = gathered.head.as_deref().map(Cow::Borrowed);
-    let expired = (resets != Resets::ByTime)
-        .then(|| taking_expired(gathered, wall))
-        .flatten();
+    let expired = resets.are_observed().then(|| taking_expired(gathered, wall)).flatten();
     if let (Some(record), Some(expired)) = (&mut record, &expired) {
         record.to_mut().merge(expired);
     }
@@ -116,7 +114,7 @@ pub fn apply(
         }
         Update::GetEx(change) => key.get_and_expire(*change)?,
         Update::Del => {
-            if kind.is_some() {
+            if kind.is_some() || key.deletes_unseen() {
                 key.delete();
             }
             UpdateReply::Integer(i64::from(kind.is_some()))
@@ -325,7 +323,9 @@ impl Key<'_> {
             ExpireIf::SomeEarlier => current.is_some_and(|current| at < current),
         };
         let done = self.kind.is_some() && holds;
-        if done {
+        // A moment in the past is earlier than any expiry that an unseen value may have.
+        let is_delete = at <= self.wall && matches!(condition, ExpireIf::Always | ExpireIf::Earlier);
+        if done || (is_delete && self.deletes_unseen()) {
             self.expire_at(at);
         }
         UpdateReply::Integer(i64::from(done))

@@ -267,10 +267,28 @@ fn set_and_del_write_the_head_alone_and_clear_the_fields() {
 }
 
 #[test]
-fn an_update_of_no_key_writes_nothing() {
+fn a_delete_of_no_key_writes_a_tombstone() {
+    let absent = key(&[], None);
+    let expire = |condition| Update::Expire { at: NOW, condition };
+    for update in [Update::Del, expire(ExpireIf::Always), expire(ExpireIf::Earlier)] {
+        let applied = run(&update, &absent).expect("applies");
+        assert_eq!(applied.writes, [(Bytes::new(), deleted(101))], "{update:?}");
+        assert_eq!(applied.reply, UpdateReply::Integer(0));
+    }
+    let too_long = Bytes::from(vec![b'f'; SORT_KEY_BYTES_MAX + 1]);
+    let applied = run(&Update::HashDel(vec![bytes("f"), too_long, bytes("f")]), &absent).expect("applies");
+    let tombstone = LwwRecord {
+        timestamp: timestamp(101),
+        ..LwwRecord::default()
+    };
+    assert_eq!(applied.writes, [(bytes("\x01f"), tombstone)]);
+    assert_eq!(applied.reply, UpdateReply::Integer(0));
+}
+
+#[test]
+fn any_other_update_of_no_key_writes_nothing() {
     let absent = key(&[deleted(10)], Some(field(9, "v")));
     for update in [
-        Update::Del,
         Update::GetDel,
         Update::Persist,
         Update::GetEx(ExpiryChange::At(Wall(9_000))),
@@ -278,7 +296,10 @@ fn an_update_of_no_key_writes_nothing() {
             at: Wall(9_000),
             condition: ExpireIf::Always,
         },
-        Update::HashDel(vec![bytes("f")]),
+        Update::Expire {
+            at: NOW,
+            condition: ExpireIf::Some,
+        },
         Update::SetRange {
             offset: 3,
             data: Bytes::new(),
