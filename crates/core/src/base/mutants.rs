@@ -35,6 +35,8 @@ torc_txn::planted_bugs! {
     OperationIdsRestart: Scenario("fences::an_answer_outlasts_a_restart"),
     /// A local quorum is formed in whichever data centre the stamping replica is.
     LocalQuorumElsewhere: Run("available"),
+    /// A fallback counts as a further copy although a node of its machine has acknowledged the write.
+    FallbackBesideHolderCounts: Scenario("machines::only_one_machine_is_left"),
     /// A repeated acknowledgement counts again.
     DuplicateAcksCount: Run("available"),
     /// A node whose disk was lost stamps with its old actor epoch.

@@ -35,6 +35,13 @@ impl Cluster {
         beside.map(|(id, _)| id).collect()
     }
 
+    /// True if two different nodes run on one machine.
+    #[must_use]
+    pub(crate) fn share_machine(&self, one: NodeId, other: NodeId) -> bool {
+        let members = self.member(one).zip(self.member(other));
+        members.is_some_and(|(one, other)| one.shares_machine_with(other))
+    }
+
     /// The machines that hold several replicas of some partition.
     #[must_use]
     pub fn crowded_machines(&self) -> BTreeSet<&str> {

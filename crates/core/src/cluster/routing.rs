@@ -104,6 +104,11 @@ impl Routing {
         self.ring.dc_of(node)
     }
 
+    /// Tells whether two different nodes run on one machine.
+    pub(crate) fn share_machine(&self) -> impl Fn(NodeId, NodeId) -> bool {
+        |one, other| self.ring.cluster().share_machine(one, other)
+    }
+
     /// The data centre of this node.
     #[must_use]
     pub(crate) fn own_dc(&self) -> DcId {

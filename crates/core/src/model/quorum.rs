@@ -1,8 +1,9 @@
 //! Quorums: how many answers an operation needs, and who has given one. A tally counts distinct nodes, never messages,
 //! so a duplicate acknowledgement counts once.
 //!
-//! A *fallback* is a node that answers in place of an unreachable replica. While one replica of a partition is being
-//! replaced, the sets before and after the change are its two *sides*, and a write needs a quorum of each.
+//! A *fallback* is a node that answers in place of an unreachable replica. Its copy of a write counts only if no other
+//! node of its machine is counted. While one replica of a partition is being replaced, the sets before and after the
+//! change are its two *sides*, and a write needs a quorum of each.
 
 use std::ops::Deref;
 use std::sync::Arc;
@@ -165,23 +166,6 @@ pub struct Replica {
     pub dc: DcId,
 }
 
-/// Takes a fallback out of `line` (best first) for each replica that is `away`, and pairs them. Where answers count by
-/// data centre, a fallback in another one counts nowhere, so replicas first get one from their own, and the rest get
-/// whichever are left.
-pub(crate) fn take_fallbacks(line: &mut SmallVec<[Replica; 3]>, away: &[Replica]) -> SmallVec<[(Replica, Replica); 3]> {
-    let mut pairs = SmallVec::new();
-    let mut without: SmallVec<[Replica; 3]> = SmallVec::new();
-    for &replica in away {
-        match line.iter().position(|fallback| fallback.dc == replica.dc) {
-            Some(at) => pairs.push((line.remove(at), replica)),
-            None => without.push(replica),
-        }
-    }
-    let left = line.len().min(without.len());
-    pairs.extend(line.drain(..left).zip(without));
-    pairs
-}
-
 /// A quorum that these replicas can never give.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("{asked} answers asked of {n} copies")]
@@ -237,6 +221,8 @@ pub struct Tally {
     /// How many entries at the front are replicas; the rest are fallbacks.
     n: u8,
     need: Need,
+    /// Pairs of indexes into `replicas`: a fallback of a write, and an earlier entry on the same machine.
+    on_one_machine: Vec<(u8, u8)>,
     /// During a change of replicas, those on the other side of the change: they must reach the same quorum.
     other_side: Option<Box<Tally>>,
 }
@@ -249,6 +235,7 @@ impl Tally {
             replicas: replicas.iter().map(|&replica| (replica, Answer::Waiting)).collect(),
             n: replicas.len() as u8,
             need,
+            on_one_machine: Vec::new(),
             other_side: None,
         }
     }
@@ -282,13 +269,54 @@ impl Tally {
         tally
     }
 
-    /// Adds a fallback for a replica, on each side that the replica belongs to.
-    pub(crate) fn assign_fallback(&mut self, node: Replica, replica: Replica) {
+    /// Takes a fallback out of `line` (best first) for each replica that is `away`, assigns it, and returns the pairs.
+    /// Where answers count by data centre, a fallback in another one counts nowhere, so replicas first get one from
+    /// their own, and the rest get whichever are left. Among those, a fallback on a further machine comes first.
+    pub(crate) fn take_fallbacks(
+        &mut self,
+        line: &mut SmallVec<[Replica; 3]>,
+        away: &[Replica],
+        share_machine: &impl Fn(NodeId, NodeId) -> bool,
+    ) -> SmallVec<[(Replica, Replica); 3]> {
+        let mut pairs = SmallVec::new();
+        let mut without = SmallVec::<[Replica; 3]>::from_slice(away);
+        for takes_any in [false, true] {
+            for replica in std::mem::take(&mut without) {
+                let is_beside_holder = |node| {
+                    let mut holders = self.replicas.iter().filter(|holder| holder.1 != Answer::Failed);
+                    holders.any(|holder| share_machine(holder.0.node, node))
+                };
+                let suitable = (0..line.len()).filter(|&at| takes_any || line[at].dc == replica.dc);
+                let Some(at) = suitable.min_by_key(|&at| is_beside_holder(line[at].node)) else {
+                    without.push(replica);
+                    continue;
+                };
+                let fallback = line.remove(at);
+                self.assign_fallback(fallback, replica, share_machine);
+                pairs.push((fallback, replica));
+            }
+        }
+        pairs
+    }
+
+    /// Adds a fallback of a write for a replica, on each side that the replica belongs to.
+    pub(crate) fn assign_fallback(
+        &mut self,
+        node: Replica,
+        replica: Replica,
+        share_machine: &impl Fn(NodeId, NodeId) -> bool,
+    ) {
+        let at = self.replicas.len();
         if self.replicas().iter().any(|own| own.node == replica.node) {
             self.add_fallback(node, replica.dc);
         }
+        if self.replicas.len() > at && !active(Mutant::FallbackBesideHolderCounts) {
+            let beside = (0..at).filter(|&earlier| share_machine(self.replicas[earlier].0.node, node.node));
+            self.on_one_machine
+                .extend(beside.map(|earlier| (at as u8, earlier as u8)));
+        }
         if let Some(other) = &mut self.other_side {
-            other.assign_fallback(node, replica);
+            other.assign_fallback(node, replica, share_machine);
         }
     }
 
@@ -344,15 +372,22 @@ impl Tally {
         self.set(node, Answer::Failed);
     }
 
-    /// Distinct nodes counted; no more than there are replicas.
+    /// The copies counted; no more than there are replicas.
     #[must_use]
     pub fn answered(&self) -> u8 {
-        let counted = self
-            .replicas
-            .iter()
-            .filter(|replica| replica.1 == Answer::Counted)
-            .count() as u8;
-        counted.min(self.n)
+        self.copies(|_, answer| answer == Answer::Counted).min(self.n)
+    }
+
+    /// How many copies the nodes that `holds` selects make: each one, except a fallback beside an earlier one of them.
+    #[inline]
+    fn copies(&self, holds: impl Fn(Replica, Answer) -> bool) -> u8 {
+        let holds_at = |at: u8| {
+            let (replica, answer) = self.replicas[usize::from(at)];
+            holds(replica, answer)
+        };
+        let is_beside_holder = |at| (self.on_one_machine.iter()).any(|pair| pair.0 == at && holds_at(pair.1));
+        let holders = (0..self.replicas.len() as u8).filter(|&at| holds_at(at));
+        holders.filter(|&at| !is_beside_holder(at)).count() as u8
     }
 
     /// Answers needed.
@@ -434,19 +469,15 @@ impl Tally {
 
     fn own_verdict(&self, unasked: &[NodeId]) -> Verdict {
         let judge = |need: u8, dc: Option<DcId>| {
-            let mut counted = 0;
-            let mut waiting = 0;
-            for (replica, answer) in &self.replicas {
-                match answer {
-                    _ if dc.is_some_and(|dc| dc != replica.dc) => {}
-                    Answer::Counted => counted += 1,
-                    Answer::Waiting if unasked.iter().all(|node| *node != replica.node) => waiting += 1,
-                    Answer::Waiting | Answer::Failed => {}
-                }
-            }
-            if counted >= need {
+            let is_there = |replica: Replica| dc.is_none_or(|dc| dc == replica.dc);
+            let may_count = |replica: Replica, answer| match answer {
+                Answer::Counted => is_there(replica),
+                Answer::Waiting => is_there(replica) && !unasked.contains(&replica.node),
+                Answer::Failed => false,
+            };
+            if self.copies(|replica, answer| answer == Answer::Counted && is_there(replica)) >= need {
                 Verdict::Reached
-            } else if counted + waiting < need {
+            } else if self.copies(may_count) < need {
                 Verdict::Unreachable
             } else {
                 Verdict::Pending
@@ -557,6 +588,49 @@ mod tests {
         assert_eq!(tally.verdict(), Verdict::Pending);
         tally.fail(NodeId(1));
         assert_eq!(tally.verdict(), Verdict::Unreachable);
+    }
+
+    /// The replicas are the nodes 0 to 2, of which `away` have failed. Node m shares its machine with 10 + m and 20 + m.
+    fn with_fallbacks(w: u8, away: &[usize], fallbacks: &[u32]) -> Tally {
+        let replicas = replicas(&[0, 0, 0]);
+        let mut tally = Tally::new(&replicas, Need::Any(w));
+        let away = Vec::from_iter(away.iter().map(|at| replicas[*at]));
+        away.iter().for_each(|replica| tally.fail(replica.node));
+        let fallback = |&id| Replica {
+            node: NodeId(id),
+            dc: DcId(0),
+        };
+        let mut line = fallbacks.iter().map(fallback).collect();
+        tally.take_fallbacks(&mut line, &away, &|one, other| one.0 % 10 == other.0 % 10);
+        tally
+    }
+
+    #[test]
+    fn a_fallback_is_no_further_copy_beside_a_node_that_is_counted() {
+        for beside in [[0, 10], [10, 0]] {
+            let mut tally = with_fallbacks(2, &[1, 2], &[10, 11]);
+            beside.into_iter().for_each(|node| tally.count(NodeId(node)));
+            assert_eq!((tally.answered(), tally.verdict()), (1, Verdict::Pending));
+            tally.count(NodeId(11));
+            assert_eq!((tally.answered(), tally.verdict()), (2, Verdict::Reached));
+        }
+        assert_eq!(with_fallbacks(2, &[1, 2], &[10, 20]).verdict(), Verdict::Unreachable);
+        assert_eq!(with_fallbacks(2, &[0, 1, 2], &[11, 21]).verdict(), Verdict::Unreachable);
+    }
+
+    #[test]
+    fn a_fallback_counts_once_the_replica_beside_it_has_failed() {
+        let mut tally = with_fallbacks(2, &[1], &[10]);
+        tally.count(NodeId(10));
+        tally.fail(NodeId(0));
+        tally.count(NodeId(2));
+        assert_eq!(tally.verdict(), Verdict::Reached);
+    }
+
+    #[test]
+    fn a_fallback_on_a_further_machine_is_taken_first() {
+        let tally = with_fallbacks(3, &[1], &[10, 12, 11]);
+        assert_eq!(Vec::from_iter(tally.waiting()), [0, 2, 11].map(NodeId));
     }
 
     #[test]

@@ -2,7 +2,8 @@
 //! and memory buckets: that they applied it), and that is true as far as their disks can be believed.
 //!
 //! A *fallback* is a node that takes a write for an unreachable replica, and keeps it as a *hint*. A durable hint
-//! counts for its replica, unless the put was *strict*. Where a quorum counts by data centre, so does this check.
+//! counts for its replica, unless the put was *strict* or another node of its machine counts. Where a quorum counts by
+//! data centre, so does this check.
 //!
 //! The copy of a removed node that still runs counts too, since nodes that have not heard of the removal can't tell it
 //! from one that is removed just after the put. The durability checker demands that the put survives without that copy.
@@ -97,11 +98,8 @@ pub(crate) fn check(
         } else {
             count
         };
-        let replicas = key
-            .replicas
-            .iter()
-            .filter(|replica| is_there(replica) && held(**replica))
-            .count();
+        let mut holders = key.replicas.clone();
+        holders.retain(|replica| is_there(replica) && held(*replica));
         // By data centre, a fallback counts only for a replica of its own data centre.
         let fallbacks = history.keepers_for(id, world, |replica| is_there(&replica));
         // By the end of a batch a fallback for a removed replica may have handed the put to the others.
@@ -121,9 +119,15 @@ pub(crate) fn check(
         let has_own_copy = is_removed_replica && is_there(&asked) && held(asked);
         if has_own_copy {
             world.coverage.excuse(Excuse::RemovedCoordinator);
+            holders.push(asked);
         }
-        let replicas = replicas + usize::from(has_own_copy);
-        let holders = replicas + fallbacks.iter().filter(|host| !put.strict && is_there(host)).count();
+        for fallback in fallbacks.into_iter().filter(|host| !put.strict && is_there(host)) {
+            let is_beside = |holder: &usize| *holder != fallback && world.hosts_beside(fallback).contains(holder);
+            if !holders.iter().any(is_beside) {
+                holders.push(fallback);
+            }
+        }
+        let holders = holders.len();
         if holders < usize::from(count) {
             return Violation::new(
                 "acknowledged",

@@ -9,12 +9,12 @@ use torc_core::base::limits::TIMEOUT_MS_MAX;
 use torc_core::cluster::{self, Conditions, Member, PlannerTask};
 use torc_core::model::bucket::{Bucket, Conflict};
 use torc_core::model::command::{Call, Command, Options};
-use torc_core::model::outcome::Outcome;
+use torc_core::model::outcome::{Certainty, Outcome};
 use torc_core::model::quorum::QuorumSize::Quorum;
 use torc_redis::{RedisJob, RedisReplies, Reply};
 use torc_txn::Job;
 
-use crate::scenarios::fixture::{BUCKET, Fixture, id};
+use crate::scenarios::fixture::{BUCKET, EVER_US, Fixture, id};
 use crate::setup::Setup;
 use crate::setup::kinds::RunKind;
 use crate::setup::releases::ReleasePlan;
@@ -40,6 +40,29 @@ pub(crate) fn each_machine_crashes(seed: u64) {
 /// ids, which break ties when the voters of the cluster's Raft group are chosen.
 pub(crate) fn the_machine_of_the_founder_crashes(seed: u64) {
     Clients::new(seed).outlive(0);
+}
+
+/// Two machines lose power. The third has a replica and a fallback of every key, which make no quorum of two. They do
+/// together with any node of another machine that is a replica or a fallback.
+pub(crate) fn only_one_machine_is_left(seed: u64) {
+    let mut clients = Clients::new(seed);
+    clients.fixture.is_strict = false;
+    let name = clients.fixture.name();
+    let ring = &clients.fixture.world.ring;
+    let part = ring
+        .part(ring.partitions().place_of(&name))
+        .expect("the bucket is there");
+    let others = NODES_PER_MACHINE..HOSTS;
+    let fallback = others.clone().find(|host| part.fallbacks.contains(&id(*host)));
+    others.for_each(|host| clients.fixture.world.kill(host, Death::Machine, EVER_US));
+    clients.fixture.pass_ms(10_000);
+    let put = clients.fixture.to_write(Some("v"), Quorum);
+    let outcome = clients.ask(0, put.clone());
+    let is_refused = matches!(&outcome, Outcome::Failed(failure) if failure.certainty == Certainty::NotApplied);
+    assert!(is_refused, "{outcome:?}");
+    clients.fixture.start(fallback.expect("each machine has a fallback"));
+    let outcome = clients.ask(0, put);
+    assert!(matches!(outcome, Outcome::Written(_)), "{outcome:?}");
 }
 
 /// The cluster has data when it learns that other nodes share a machine than it thought. It must rearrange its replicas

@@ -167,6 +167,7 @@ const SCENARIOS: &[(&str, Scenario)] = named![
     locks::a_lock_holds_up_the_first_waiter,
     locks::a_scan_meets_a_flush,
     machines::each_machine_crashes,
+    machines::only_one_machine_is_left,
     machines::the_machine_of_the_founder_crashes,
     machines::the_nodes_name_other_machines,
     members::a_dismissed_fallback_has_the_last_hint_and_no_successor,

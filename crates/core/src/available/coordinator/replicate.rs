@@ -13,7 +13,7 @@ use crate::base::id::NodeId;
 use crate::base::mutants::{Mutant, active};
 use crate::model::causality::Timestamp;
 use crate::model::outcome::{Answered, Cause};
-use crate::model::quorum::{QuorumSize, Replica, Replicas, Tally, Verdict, take_fallbacks};
+use crate::model::quorum::{QuorumSize, Replica, Replicas, Tally, Verdict};
 use crate::model::storage::Space;
 use crate::protocol::message::{Attempt, Records, Refusal, WriteResult};
 use crate::site::Site;
@@ -112,7 +112,7 @@ impl Replication {
             let own = fallbacks.iter().position(|fallback| fallback.node == site.id);
             if let Some(own) = own.map(|own| fallbacks.remove(own)) {
                 let dc = site.routing.dc_of(replica);
-                tally.assign_fallback(own, Replica { node: replica, dc });
+                tally.assign_fallback(own, Replica { node: replica, dc }, &site.routing.share_machine());
                 hired.push((own.node, replica));
             }
             if let Some(at) = away.iter().position(|other| other.node == replica) {
@@ -290,9 +290,8 @@ impl Replication {
         lost.iter().for_each(|replica| self.record_missed(replica.node, site));
         let is_kept = |replica: &&Replica| self.is_kept_for(replica.node);
         let without: SmallVec<[Replica; 3]> = lost.iter().filter(|replica| !is_kept(replica)).copied().collect();
-        let pairs = take_fallbacks(&mut self.fallbacks, &without);
+        let pairs = (self.tally).take_fallbacks(&mut self.fallbacks, &without, &site.routing.share_machine());
         for &(next, replica) in &pairs {
-            self.tally.assign_fallback(next, replica);
             self.hired.push((next.node, replica.node));
             site.ask_to_keep(
                 next.node,

@@ -14,7 +14,7 @@ use crate::model::command::{Options, Target};
 use crate::model::key::{RecordKey, sort_key_bytes_max};
 use crate::model::keyspace::{Update, Want};
 use crate::model::outcome::{Cause, Failure};
-use crate::model::quorum::{QuorumSize, QuorumTooLarge, Replica, Replicas, Tally, Verdict, take_fallbacks};
+use crate::model::quorum::{QuorumSize, QuorumTooLarge, Replica, Replicas, Tally, Verdict};
 use crate::protocol::message::Attempt;
 use crate::site::Site;
 
@@ -132,10 +132,8 @@ pub(crate) fn reachable(
     let mut reachable = plan.replicas.iter().filter(|replica| !is_away(replica)).count() as u8;
     away.iter().for_each(|replica| tally.fail(replica.node));
     if !strict && !away.is_empty() {
-        for (fallback, replica) in take_fallbacks(&mut site.fallbacks(&plan.key), &away) {
-            tally.assign_fallback(fallback, replica);
-            reachable += 1;
-        }
+        let pairs = tally.take_fallbacks(&mut site.fallbacks(&plan.key), &away, &site.routing.share_machine());
+        reachable += pairs.len() as u8;
     }
     match tally.verdict() {
         Verdict::Unreachable => Err(Failure::refused(Cause::NotEnoughReplicas {
