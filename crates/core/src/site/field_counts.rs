@@ -34,6 +34,12 @@ pub(crate) struct FieldSum {
     /// Fields with an expiry of their own. They leave without a write.
     expiring: i64,
     fields: Digest,
+    /// No field before this one shows.
+    pub first_shown: Option<RecordKey>,
+    /// The highest clock of the fields, hidden ones included.
+    highest: Hlc,
+    /// All fields, hidden ones included.
+    stored: i64,
 }
 
 impl FieldSum {
@@ -46,19 +52,54 @@ impl FieldSum {
             shown: 0,
             expiring: 0,
             fields: Digest::default(),
+            first_shown: None,
+            highest: Hlc::ZERO,
+            stored: 0,
         }
+    }
+
+    /// True if there are fields, and a DEL or FLUSHDB hides them all.
+    #[must_use]
+    pub(crate) fn is_all_hidden(&self) -> bool {
+        self.stored > 0 && self.records == 0
+    }
+
+    /// Takes the key's new head. False if the fields must be counted again, because it hides some of them but not all.
+    fn replace_head(&mut self, head: Option<&Arc<Record>>) -> bool {
+        let old = std::mem::replace(&mut self.head, head.cloned());
+        let head = head.map(Arc::as_ref);
+        if self.filter_of(head).hides_as(&self.filter_of(old.as_deref())) || active(Mutant::FieldCountOutlivesDel) {
+            return true;
+        }
+        *self = Self {
+            head: self.head.take(),
+            highest: self.highest,
+            stored: self.stored,
+            ..Self::new(self.partition_cleared_at)
+        };
+        let hides_all = |head: &LwwRecord| head.fields_dead_up_to() >= self.highest;
+        head.and_then(Record::as_lww).is_some_and(hides_all)
     }
 
     /// Adds a record. The head must come first, since it decides which fields show.
     pub(crate) fn add(&mut self, key: &RecordKey, record: &Arc<Record>) {
         if key.sort_key().is_empty() {
             self.head = Some(Arc::clone(record));
-        } else if self.count(key, record, 1) {
+            return;
+        }
+        self.highest = self.highest.max(record.highest_hlc());
+        self.stored += 1;
+        let shown_before = self.shown;
+        if self.count(key, record, 1) {
             self.fields.add_record(key, Kept::Decoded(record));
+        }
+        if self.shown > shown_before && self.first_shown.as_ref().is_none_or(|first| key < first) {
+            self.first_shown = Some(key.clone());
         }
     }
 
     fn remove_field(&mut self, key: &RecordKey, record: &Record) {
+        self.stored -= 1;
         if self.count(key, record, -1) {
             self.fields.remove_record(key, record);
         }
@@ -157,10 +198,7 @@ impl FieldCount {
         }
         let sum = &mut self.sum;
         if *key == self.name {
-            let head = new.map(Arc::as_ref);
-            let hides_same = sum.filter_of(head).hides_as(&sum.filter_of(sum.head.as_deref()));
-            sum.head = new.cloned();
-            return (hides_same || active(Mutant::FieldCountOutlivesDel)) && !is_string(head);
+            return sum.replace_head(new) && !is_string(sum.head.as_deref());
         }
         old.iter().for_each(|old| sum.remove_field(key, old));
         new.iter().for_each(|new| sum.add(key, new));
@@ -226,7 +264,7 @@ impl FieldCounts {
     }
 
     fn forget_smaller_half(&mut self) {
-        let mut sizes = Vec::from_iter(self.keys.iter().map(|(slot, count)| (count.sum.records, *slot)));
+        let mut sizes = Vec::from_iter(self.keys.iter().map(|(slot, count)| (count.sum.stored, *slot)));
         sizes.sort_unstable();
         for (_, slot) in &sizes[..sizes.len() / 2] {
             self.keys.remove(slot);

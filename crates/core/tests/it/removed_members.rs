@@ -1,4 +1,4 @@
-//! Sets with many removed members: finding out whether one exists does not pass all their tombstones each time.
+//! Sets and hashes with many removed or deleted members: finding out whether one exists does not pass them each time.
 
 use std::ops::Range;
 
@@ -88,4 +88,73 @@ fn a_set_with_a_bookmark_is_gone_with_its_last_member_and_back_with_any() {
     update(&mut cluster, Update::SetAdd(members(2_500..2_501)));
     remove(&mut cluster, 2_500..2_501);
     assert!(exists(&mut cluster).0);
+}
+
+/// A key that had 12,000 fields until `remove` took them: a hash in an `lww` bucket, and a set in a merging one.
+fn large_keys(remove: fn(Conflict) -> Vec<Update>) -> impl Iterator<Item = (Cluster, Conflict)> {
+    [Conflict::Lww, Conflict::Merge].into_iter().map(move |conflict| {
+        let mut cluster = Cluster::with_buckets(3, 1, vec![Bucket::available(SETS, "sets", conflict)]);
+        for first in (0..12_000).step_by(500) {
+            update(&mut cluster, add(conflict, first..first + 500));
+        }
+        remove(conflict).into_iter().for_each(|step| update(&mut cluster, step));
+        (cluster, conflict)
+    })
+}
+
+fn add(conflict: Conflict, numbers: Range<u32>) -> Update {
+    match conflict {
+        Conflict::Lww => Update::HashSet(members(numbers).into_iter().map(|name| (name, "v".into())).collect()),
+        _ => Update::SetAdd(members(numbers)),
+    }
+}
+
+fn removal(conflict: Conflict, numbers: Range<u32>) -> Update {
+    match conflict {
+        Conflict::Lww => Update::HashDel(members(numbers)),
+        _ => Update::SetRemove(members(numbers)),
+    }
+}
+
+/// A search that reads every field at two replicas scans twice as many.
+const SCANNED_MAX: usize = 12_000;
+
+#[test]
+#[ignore = "takes seconds: cargo xtask ci tests"]
+fn the_new_field_of_a_deleted_key_is_found_at_once() {
+    for (mut cluster, conflict) in large_keys(|_| vec![Update::Del]) {
+        update(&mut cluster, add(conflict, 20_000..20_001));
+        let (exists, scanned) = exists(&mut cluster);
+        assert!(
+            exists && scanned < 300,
+            "{conflict:?}: {exists} after {scanned} records"
+        );
+    }
+}
+
+#[test]
+#[ignore = "takes seconds: cargo xtask ci tests"]
+fn the_fields_of_a_deleted_or_emptied_key_are_passed_only_once() {
+    let delete: fn(Conflict) -> Vec<Update> = |_| vec![Update::Del];
+    let empty: fn(Conflict) -> Vec<Update> = |conflict| {
+        let firsts = (0..12_000).step_by(500);
+        firsts.map(|first| removal(conflict, first..first + 500)).collect()
+    };
+    for (mut cluster, conflict) in [delete, empty].into_iter().flat_map(large_keys) {
+        assert!(!exists(&mut cluster).0);
+        cluster.run_in_steps(1, 50);
+        let assert_exists = |cluster: &mut Cluster, expected: bool| {
+            let (exists, scanned) = exists(cluster);
+            let is_right = exists == expected && scanned < SCANNED_MAX;
+            assert!(is_right, "{conflict:?}: {exists} after {scanned} records");
+        };
+        assert_exists(&mut cluster, false);
+        // The removal of the later field leaves the bookmark behind the only one that shows.
+        update(&mut cluster, add(conflict, 11_000..11_001));
+        update(&mut cluster, add(conflict, 20_000..20_001));
+        update(&mut cluster, removal(conflict, 20_000..20_001));
+        assert_exists(&mut cluster, true);
+        update(&mut cluster, Update::Del);
+        assert_exists(&mut cluster, false);
+    }
 }

@@ -16,6 +16,7 @@ pub(crate) mod coalesced;
 pub(crate) mod comparison;
 pub(crate) mod count_fields;
 pub(crate) mod digest_round;
+mod field_search;
 pub(crate) mod fold;
 pub(crate) mod forward;
 pub(crate) mod idempotence;

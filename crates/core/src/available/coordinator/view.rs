@@ -5,6 +5,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use crate::available::coordinator::digest_round::Agreement;
+use crate::available::coordinator::field_search::{CountedSearch, PAGES_PER_COUNT, Shortcut, shortcut};
 use crate::available::coordinator::lifecycle::{Meta, OperationProgress, Started};
 use crate::available::coordinator::merged::Merged;
 use crate::available::coordinator::read_round::{ReadRound, RoundState, Sources};
@@ -16,7 +18,7 @@ use crate::base::time::{Hlc, Wall};
 use crate::model::causality::Record;
 use crate::model::command::{Command, Get, ViewKey};
 use crate::model::key::RecordKey;
-use crate::model::keyspace::{Gathered, Want, decides, records_wanted, view};
+use crate::model::keyspace::{Gathered, Want, decides, range_of_key, records_wanted, view};
 use crate::model::outcome::{Answered, Cause, Failure, Outcome};
 use crate::model::question::Question;
 use crate::model::quorum::QuorumSize;
@@ -149,6 +151,8 @@ pub(crate) struct Gathering {
     skipped: Option<Range>,
     /// How many pages of the range were read.
     pages: u32,
+    /// Set while that search waits for the replicas' counts.
+    counted: Option<Box<CountedSearch>>,
     bytes: usize,
     /// The memory of long records that a comparison has brought.
     _share: Option<Reservation>,
@@ -169,6 +173,7 @@ impl Gathering {
             range: None,
             skipped: None,
             pages: 0,
+            counted: None,
             bytes: 0,
             _share: None,
         }
@@ -220,6 +225,9 @@ impl Gathering {
 
     /// Handles an event; `Ready` once everything wanted is gathered.
     pub(crate) fn on(&mut self, event: Event, want: &Want, site: &mut Site) -> RoundState {
+        if let Some(search) = self.counted.take() {
+            return self.on_counts(search, event, want, site);
+        }
         match (&mut self.round, event) {
             (Some(round), event) => {
                 let state = round.on(event, site);
@@ -276,10 +284,49 @@ impl Gathering {
             self.set_bookmark(want, site);
             return RoundState::Ready;
         }
-        match self.next_range(complete_up_to, site) {
-            Some(rest) => self.read_on(rest, want, site),
-            None => RoundState::Ready,
+        let Some(rest) = self.next_range(complete_up_to, site) else {
+            return RoundState::Ready;
+        };
+        if self.pages.is_multiple_of(PAGES_PER_COUNT) {
+            if let Some(next) = RecordKey::from_bytes(&rest.start) {
+                site.bookmarks.on_passed(&next);
+            }
+            self.counted = CountedSearch::start(self.meta, &self.plan, (self.r, self.sources.strict), &rest, site);
         }
+        match self.counted {
+            Some(_) => RoundState::Pending,
+            None => self.read_on(rest, want, site),
+        }
+    }
+
+    /// Ends or shortens the search for a field that shows, if a quorum agrees on its count.
+    fn on_counts(&mut self, mut search: Box<CountedSearch>, event: Event, want: &Want, site: &mut Site) -> RoundState {
+        let shortcut = match search.round.on(event, site) {
+            Agreement::Pending => {
+                self.counted = Some(search);
+                return RoundState::Pending;
+            }
+            Agreement::Failed(cause) => return RoundState::Failed(cause),
+            Agreement::Reached(counted, shown) => shortcut(counted, shown, &self.plan.key, &self.gathered),
+            Agreement::Missed | Agreement::TimedOut => None,
+        };
+        let mut rest = search.rest;
+        match shortcut {
+            Some(Shortcut::NoFieldShows) => {
+                self.gathered.whole = true;
+                self.gathered.next = None;
+                return RoundState::Ready;
+            }
+            Some(Shortcut::SkipTo(start)) if start > self.skipped.as_ref().unwrap_or(&rest).start => {
+                self.skipped = None;
+                rest = Range {
+                    start,
+                    ..range_of_key(&self.plan.key)
+                };
+            }
+            Some(Shortcut::SkipTo(_)) | None => {}
+        }
+        self.read_on(rest, want, site)
     }
 
     /// Spares the next search for a field that shows the pages that this one has read.
@@ -294,7 +341,7 @@ impl Gathering {
 
     /// Where the search for a field that shows goes on, after a page that ends before `next`. After the first page it
     /// jumps to the key's bookmark.
-    fn next_range(&mut self, next: Option<Bytes>, site: &Site) -> Option<Range> {
+    fn next_range(&mut self, next: Option<Bytes>, site: &mut Site) -> Option<Range> {
         let Some(ReadWant::Range { range, .. }) = &self.range else {
             return None;
         };

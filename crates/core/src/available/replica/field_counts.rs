@@ -26,6 +26,8 @@ const SMALL_KEY: PageSize = PageSize {
 const SCANS_MAX: usize = 32;
 /// The payload bytes of a page of such a scan.
 const SCAN_BYTES_MAX: usize = 128 << 10;
+/// The records of a page after nothing but hidden fields, which cost little: they need no digest.
+const HIDDEN_RECORDS_MAX: u32 = 8 * STEP_RECORDS_MAX;
 /// The scans together begin a further page at most this often, in milliseconds.
 const PAUSE_MS: u64 = 1;
 
@@ -50,7 +52,8 @@ impl FieldScans {
 }
 
 impl LocalReplica {
-    /// Puts the count of the key at which `range` begins into a job's answer, if it is known.
+    /// Puts the count of the key at which `range` begins into a job's answer, if it is known. No field before the
+    /// answer's `complete_up_to` shows.
     pub(super) fn count_fields(
         &mut self,
         id: JobId,
@@ -71,6 +74,7 @@ impl LocalReplica {
         let answer_with = |sum: &FieldSum, job: &mut ReadJob| {
             if let Some(summary) = sum.summary(&head, partitions) {
                 job.answer.summary = Some(Box::new(summary));
+                job.answer.complete_up_to = sum.first_shown.as_ref().map(RecordKey::to_bytes);
                 job.add(head.clone(), sum.head.clone());
             }
         };
@@ -129,11 +133,20 @@ impl LocalReplica {
 
     fn ask_field_page(&mut self, head: &RecordKey, range: Range, site: &mut Site) {
         let start = range.start.clone();
+        let is_all_hidden = site
+            .field_counts
+            .find(head)
+            .is_some_and(|count| count.sum.is_all_hidden());
+        let records_max = if is_all_hidden {
+            HIDDEN_RECORDS_MAX
+        } else {
+            STEP_RECORDS_MAX
+        };
         let token = site.ask_store(StoreOp::Scan {
             range,
             direction: Direction::Forwards,
             class: site.class_of(head.bucket()),
-            records_max: STEP_RECORDS_MAX,
+            records_max,
             bytes_max: SCAN_BYTES_MAX,
             is_background: false,
         });
