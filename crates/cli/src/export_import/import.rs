@@ -22,6 +22,7 @@ use torc_frontends::http::percent_decode;
 use torc_host::config::home;
 use torc_txn::slots::slot_of;
 
+use super::conversion::Conversion;
 use super::lines::Entry;
 use super::pieces::Pieces;
 use super::sources::{self, Doubts, Source, Sources};
@@ -52,8 +53,8 @@ const UNFINISHED_MAX: usize = 10_000;
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("what").args(["bucket", "all"]).required(true))]
 pub struct ImportArgs {
-    /// The bucket, of the same kind as the one that was exported (a merging one takes lww too); or ddb.NAME for a
-    /// DynamoDB table
+    /// The bucket, of the same kind as the one that was exported (a merging one takes lww too, and a consistent one
+    /// takes both); or ddb.NAME for a DynamoDB table
     pub bucket: Option<String>,
     /// The file to read, or the folder of DynamoDB's export to S3 [default: standard input]
     #[arg(value_parser = home::parser())]
@@ -211,7 +212,8 @@ impl Import {
         // pieces are not sent.
         let mut pieces = Pieces::default();
         let mut existing = None;
-        while let Some(entry) = reader.next().map_err(|flaw| self.broken_off(flaw))? {
+        let mut conversion = Conversion::new();
+        while let Some(entry) = conversion.next(&mut reader).map_err(|flaw| self.broken_off(flaw))? {
             pieces.note(&entry.key, entry.piece.as_ref().is_none_or(|piece| piece.is_last));
             if self.unfinished.len() + pieces.abandoned() > UNFINISHED_MAX {
                 let why = format!(
@@ -251,6 +253,12 @@ impl Import {
         self.flush(target)?;
         let unfinished = pieces.unfinished().map(|key| format!("{}/{key}", source.bucket));
         self.unfinished.extend(unfinished);
+        if conversion.records > 0 && !session.json {
+            note(&format!(
+                "note: bucket '{}' is consistent, so its {} records are converted, and counted by key",
+                source.bucket, conversion.records
+            ));
+        }
         Ok(())
     }
 
@@ -422,6 +430,7 @@ mod tests {
             sort: String::new(),
             record: bytes::Bytes::new(),
             piece: None,
+            to_convert: None,
         }
     }
 

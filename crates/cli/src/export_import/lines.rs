@@ -13,7 +13,8 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use torc_core::base::limits::IMPORT_BYTES_MAX;
 use torc_core::base::time::Hlc;
-use torc_core::model::causality::{Payload, Record, codec};
+use torc_core::model::causality::{LwwRecord, Payload, Record, codec};
+use torc_core::model::key::FIELD_PREFIX;
 use torc_frontends::http::percent_decode;
 use torc_redis::Piece;
 
@@ -86,9 +87,9 @@ impl Content {
     }
 }
 
-/// True if a bucket of this kind takes all the records that one of the kind `exported` can hold.
-pub fn takes_all(kind: &str, exported: &str) -> bool {
-    kind == exported || (kind, exported) == ("merge", "lww")
+/// True if a bucket of this kind takes the export of one of the kind `exported`.
+pub fn takes(kind: &str, exported: &str) -> bool {
+    kind == exported || matches!((kind, exported), ("merge", "lww") | ("consistent", "lww" | "merge"))
 }
 
 impl<'a> Line<'a> {
@@ -149,6 +150,8 @@ pub struct Entry {
     pub record: Bytes,
     /// The decoded piece, if the key spans several lines.
     pub piece: Option<Piece>,
+    /// The decoded record, if it is of an available bucket and goes into a consistent one (`conversion.rs`).
+    pub to_convert: Option<Box<LwwRecord>>,
 }
 
 impl Entry {
@@ -172,6 +175,8 @@ pub struct Reader<R> {
     pub verifier: Verifier,
     /// The first sign that the export is incomplete, if a partial one is allowed.
     pub gap: Option<String>,
+    /// How many records of a partial import have a sort key that the bucket can't hold.
+    pub left_out: u64,
 }
 
 impl<R: Read> Reader<R> {
@@ -184,6 +189,7 @@ impl<R: Read> Reader<R> {
             number: 0,
             verifier: Verifier::default(),
             gap: None,
+            left_out: 0,
         }
     }
 
@@ -257,16 +263,36 @@ impl<R: Read> Reader<R> {
             )));
         }
         self.verify(&line, Some(proof::digest(&key, &sort, encoded)))?;
-        Ok(Some(Entry {
+        let mut entry = Entry {
             number: self.number,
             key,
             sort,
             record,
-            piece: match content {
-                Content::Piece(piece) if piece.number > 0 || !piece.is_last => Some(piece),
-                Content::Piece(_) | Content::Record(_) => None,
-            },
-        }))
+            piece: None,
+            to_convert: None,
+        };
+        match content {
+            Content::Piece(piece) if piece.number > 0 || !piece.is_last => entry.piece = Some(piece),
+            Content::Record(Record::Lww(record)) if self.bucket_kind == "consistent" => {
+                if percent_decode(&entry.sort).is_ok_and(|sort| sort.first().is_some_and(|it| *it != FIELD_PREFIX)) {
+                    return self.leave_out_sort_key().map(|()| None);
+                }
+                entry.to_convert = Some(Box::new(record));
+            }
+            Content::Piece(_) | Content::Record(_) => {}
+        }
+        Ok(Some(entry))
+    }
+
+    /// Fails, unless `--partial` is given.
+    fn leave_out_sort_key(&mut self) -> Result<(), Failure> {
+        if !self.allows_part {
+            let why = "the record has a sort key, and a consistent bucket has none; import it into an available one \
+                       (`--all` creates that once you drop this one), or give --partial to leave such records out";
+            return Err(Failure::local("bad_request", self.at_line(why)));
+        }
+        self.left_out += 1;
+        Ok(())
     }
 
     /// Checks that a name is percent-encoded, since it goes into a URL path. The node checks exact lengths, which
@@ -285,7 +311,7 @@ impl<R: Read> Reader<R> {
         let wanted = &self.bucket_kind;
         let is_consistent = self.bucket_kind == "consistent";
         let why = match Content::decode(record, is_consistent).or_else(|| Content::decode(record, !is_consistent)) {
-            Some(content) if takes_all(wanted, content.bucket_kind()) => return Ok(content),
+            Some(content) if takes(wanted, content.bucket_kind()) => return Ok(content),
             Some(content) if content.bucket_kind() == "merge" => format!(
                 "the record is of a counter or a set that merges, and this bucket is {wanted}; import it into one that \
                  is created with `--conflict merge`"
@@ -380,7 +406,7 @@ fn foreign(line: &[u8], error: &serde_json::Error) -> String {
 #[cfg(test)]
 mod tests {
     use serde_json::{Value, json};
-    use torc_core::model::causality::{self, LwwRecord};
+    use torc_core::model::causality;
 
     use super::*;
     use crate::export_import::proof::{NO_RECORDS, Prover};

@@ -1,5 +1,6 @@
 //! `torc export` and `torc import`, and the file formats that they share.
 
+mod conversion;
 mod etcd;
 pub mod export;
 pub mod import;

@@ -11,8 +11,9 @@ use torc_core::model::bucket::{Bucket, TABLES_BUCKET};
 use torc_frontends::http::api::UpgradeState;
 use torc_host::escaping::shell_word;
 
+use super::conversion::Conversion;
 use super::export::{INCOMPLETE, file_of};
-use super::lines::{Reader, not_whole, takes_all};
+use super::lines::{Reader, not_whole, takes};
 use super::proof::Sum;
 use super::settings::{self, Settings};
 use super::tables::source::Source as TableSource;
@@ -36,7 +37,7 @@ pub struct Source {
     pub bucket: String,
     /// What errors call it.
     pub origin: String,
-    /// How many records it has; `None` for a pipe, which is checked only as it is imported.
+    /// How many records it gives the bucket; `None` for a pipe, which is checked only as it is imported.
     pub records: Option<u64>,
     bucket_kind: String,
     file: File,
@@ -117,6 +118,10 @@ impl Source {
         let verifier = reader.verifier;
         let origin = &self.origin;
         let records = verifier.sum.records;
+        if reader.left_out > 0 {
+            let count = reader.left_out;
+            doubts.found_gap(format!("{origin}: records with a sort key are left out: {count}"))?;
+        }
         match (reader.gap, self.listed) {
             (Some(gap), _) => doubts.found_gap(gap),
             (None, Some(listed)) if listed == verifier.sum => Ok(()),
@@ -145,8 +150,11 @@ impl Source {
         let failed = |error| unreadable(&self.origin, &error);
         let start = (&self.file).stream_position().map_err(failed)?;
         let mut reader = self.reader(doubts);
-        while reader.next()?.is_some() {}
-        let records = reader.verifier.sum.records;
+        let mut conversion = Conversion::new();
+        let mut records = 0;
+        while conversion.next(&mut reader)?.is_some() {
+            records += 1;
+        }
         let has_proof = reader.verifier.has_proof;
         self.judge(reader, doubts)?;
         (&self.file).seek(io::SeekFrom::Start(start)).map_err(failed)?;
@@ -389,7 +397,7 @@ fn kinds(buckets: &[String], dir: &Path, then: Option<&Settings>, now: &Settings
         match (then.and_then(|then| then.kind_of(bucket)), now.kind_of(bucket)) {
             (None, None) => unknown.push(format!("no bucket '{bucket}' for {}", file_of(dir, bucket).display())),
             // Whether a merging bucket had more than an `lww` one takes is found when its file is checked.
-            (Some(was), Some(is)) if !takes_all(&is, &was) && !takes_all(&was, &is) => {
+            (Some(was), Some(is)) if !takes(&is, &was) && (&*was, &*is) != ("merge", "lww") => {
                 unlike.push(format!("bucket '{bucket}' is {is} here and {was} in the backup"));
             }
             (_, Some(kind)) | (Some(kind), None) => kinds.push(kind),

@@ -24,7 +24,7 @@ const FIXED_BYTES: usize = 12;
 const END: [u8; 2] = [0x00, 0x01];
 
 /// The first byte of the sort key under which a field of a Redis hash lives.
-pub(crate) const FIELD_PREFIX: u8 = 0x01;
+pub const FIELD_PREFIX: u8 = 0x01;
 
 /// How long a sort key like this one may be. The prefix of a field does not count, so that exports and backups can name
 /// the longest field.

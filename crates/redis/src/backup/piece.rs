@@ -23,6 +23,10 @@ const IS_LAST: u8 = 1;
 const HAS_CHANGED: u8 = 2;
 /// The most words that a piece is decoded with. An export puts fewer into one.
 const WORDS_MAX: usize = 1 << 15;
+/// A piece that is cut from a file ends after this many elements or bytes. Elements come in any order, so importing
+/// each may rewrite a few records.
+const CUT_ELEMENTS_MAX: usize = 1_000;
+const CUT_BYTES_MAX: usize = 1 << 20;
 
 /// A key, a part of a large one, or a library of functions.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -58,6 +62,31 @@ impl Piece {
         }
     }
 
+    /// A string that does not expire.
+    pub fn of_string(content_type: Bytes, value: Bytes) -> Self {
+        Self::of(Kind::String, &[Element::String { content_type, value }], true)
+    }
+
+    /// The first piece of a hash, from each field's name, value and expiry.
+    pub fn of_fields(fields: impl Iterator<Item = (Bytes, Bytes, Option<u64>)>, is_last: bool) -> Self {
+        let fields = fields.map(|(name, value, expires_ms)| Element::Field {
+            name,
+            value,
+            expires_ms,
+        });
+        Self::of(Kind::Hash, &Vec::from_iter(fields), is_last)
+    }
+
+    /// The first piece of a set.
+    pub fn of_members(members: impl Iterator<Item = Bytes>, is_last: bool) -> Self {
+        Self::of(Kind::Set, &Vec::from_iter(members.map(Element::Item)), is_last)
+    }
+
+    /// True if a piece with so many elements and bytes is to end before an element of `next_bytes`.
+    pub fn ends_before(elements: usize, bytes: usize, next_bytes: usize) -> bool {
+        elements >= CUT_ELEMENTS_MAX || (elements > 0 && bytes + next_bytes > CUT_BYTES_MAX)
+    }
+
     pub(crate) fn of_library(text: Bytes) -> Self {
         Self {
             is_last: true,
@@ -67,7 +96,8 @@ impl Piece {
     }
 
     /// This piece with another number, stamp and expiry.
-    pub(crate) fn placed(self, number: u64, stamp: u64, expires_ms: Option<u64>) -> Self {
+    #[must_use]
+    pub fn placed(self, number: u64, stamp: u64, expires_ms: Option<u64>) -> Self {
         let expires_ms = expires_ms.map_or(0, |ms| ms.clamp(1, i64::MAX as u64));
         Self {
             number,

@@ -27,10 +27,6 @@ const CHECKSUM_VERSION_MIN: u32 = 5;
 const STRING_BYTES_MAX: u64 = 512 << 20;
 /// The longest string, compact list or element that is held in memory: four times the largest value of any bucket.
 const HELD_BYTES_MAX: u64 = 32 << 20;
-/// A piece ends after this many elements or bytes. Elements come in any order, so importing each may rewrite a few
-/// records.
-const PIECE_ELEMENTS: usize = 1_000;
-const PIECE_BYTES: usize = 1 << 20;
 
 /// One item of an RDB file. The items are reported in the file's order.
 #[derive(Debug)]
@@ -217,7 +213,7 @@ fn read_key<E: From<Damage>>(
         if is_too_long {
             return Ok(());
         }
-        if elements.len() >= PIECE_ELEMENTS || (bytes + element.bytes() > PIECE_BYTES && !elements.is_empty()) {
+        if Piece::ends_before(elements.len(), bytes, element.bytes()) {
             give(number, Piece::of(kind, &std::mem::take(&mut elements), false))?;
             bytes = 0;
             number += 1;

@@ -1,5 +1,7 @@
 //! `torc import` sends many lines with one request.
 
+mod converted;
+
 use crate::harness::{Cluster, Reply, Settings, done, torc, torc_with};
 
 const KEYS: usize = 2_000;

@@ -7,8 +7,8 @@ use crate::harness::{Dev, PortBlock, TORC, eventually, usual_disk};
 
 const TIMEOUT: Duration = Duration::from_secs(90);
 /// The disk's share depends on the machine.
-const SETTINGS: &str = "partitions = 16\nlog = 'file'\n[scaling]\ngrow_after_seconds = 2\nrest_seconds = 2\n\
-                        shrink_after_seconds = 3\nbusy_percent_max = 40\ndisk_percent_max = 100\n";
+const SETTINGS: &str = "redis = 'available'\npartitions = 16\nlog = 'file'\n[scaling]\ngrow_after_seconds = 2\n\
+                        rest_seconds = 2\nshrink_after_seconds = 3\nbusy_percent_max = 40\ndisk_percent_max = 100\n";
 
 #[test]
 #[ignore = "needs Linux, and an optimised build: cargo xtask ci optimised-tests"]

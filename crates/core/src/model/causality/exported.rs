@@ -73,6 +73,16 @@ impl LwwRecord {
         Some(record)
     }
 
+    /// When an exported field goes with its key, whose head expires at `head_ends_at`.
+    #[must_use]
+    pub fn key_ends_at(&self, head_ends_at: Wall) -> Wall {
+        if self.observed_writes().next().is_none() {
+            return head_ends_at;
+        }
+        let lifetime = self.observed.as_deref().and_then(|observed| observed.lifetime);
+        lifetime.unwrap_or(Lifetime::UNSET).ends_at
+    }
+
     /// Takes the lifetime out of an exported field.
     pub(crate) fn take_lifetime(&mut self) -> Lifetime {
         let mut lifetime = None;
