@@ -1,5 +1,5 @@
-//! Runs the commands of `docs/tour.md` in one shell against `torc dev`, and compares their output with the page.
-//! Only ports and values that vary from run to run may differ.
+//! Runs the commands of `docs/tour.md`, and of the README, in one shell against `torc dev`, and compares their output
+//! with the page. Only ports and values that vary from run to run may differ.
 
 use std::fs;
 use std::os::unix::process::CommandExt;
@@ -12,6 +12,7 @@ use rustix::process::{Pid, Signal, kill_process_group};
 use crate::harness::{Dev, PortBlock, TORC, eventually, usual_disk};
 
 const PAGE: &str = include_str!("../../../../docs/tour.md");
+const README: &str = include_str!("../../../../README.md");
 const START: &str = "cargo run -- dev --dir ";
 const TOUR_TIME_MAX: Duration = Duration::from_secs(120);
 
@@ -84,7 +85,7 @@ fn assert_same(command: &str, shown: &[String], printed: &str) {
     let found: Vec<_> = lines.map(words).filter(|words| !words.is_empty()).collect();
     assert_eq!(
         found, shown,
-        "docs/tour.md shows something else below `{command}`; it printed:\n{printed}"
+        "the page shows something else below `{command}`; it printed:\n{printed}"
     );
 }
 
@@ -120,10 +121,15 @@ fn follow(steps: &[Step], export: &str, dir: &Path, base_port: u16) -> (Dev, Pat
             .map(|line| words(line))
             .collect::<Vec<_>>()
     );
+    run(rest, export, dir);
+    (cluster, data)
+}
 
+/// Runs the steps in one shell, after the line `export`, and checks their output.
+fn run(steps: &[Step], export: &str, dir: &Path) {
     // A busy machine needs a moment to close the connections of a killed process. A person types slowly enough.
     let pause = |command: &str| if command.starts_with("kill") { "sleep 1\n" } else { "" };
-    let script: String = rest
+    let script: String = steps
         .iter()
         .enumerate()
         .map(|(at, step)| format!("exec >{at}.out 2>&1\n{}\n{}", step.command, pause(&step.command)))
@@ -137,11 +143,30 @@ fn follow(steps: &[Step], export: &str, dir: &Path, base_port: u16) -> (Dev, Pat
     eventually("the tour is over", TOUR_TIME_MAX, || {
         shell.0.try_wait().expect("a child of ours").is_some()
     });
-    for (at, step) in rest.iter().enumerate() {
+    for (at, step) in steps.iter().enumerate() {
         let printed = fs::read_to_string(dir.join(format!("{at}.out"))).expect("every command was run");
         assert_same(&step.command, &step.shown, &printed);
     }
-    (cluster, data)
+}
+
+/// A directory that has the program where a clone has it.
+fn clone_with_program() -> tempfile::TempDir {
+    let clone = tempfile::Builder::new().prefix("tour-").tempdir_in(usual_disk());
+    let clone = clone.expect("a directory");
+    fs::create_dir_all(clone.path().join("target/debug")).expect("a directory");
+    std::os::unix::fs::symlink(TORC, clone.path().join("target/debug/torc")).expect("a link");
+    clone
+}
+
+#[test]
+#[ignore = "needs curl and redis-cli: cargo xtask ci tests"]
+fn the_readme_works_without_a_flag() {
+    assert!(README.contains("\ncargo run -- dev   #"));
+    let port_block = PortBlock::take();
+    let clone = clone_with_program();
+    let cluster = Dev::start(&clone.path().join("demo"), port_block.base_port(), &[]);
+    let export = format!("export TORC_ADDR={}", cluster.text(0, "http"));
+    run(&steps(README, port_block.base_port()), &export, clone.path());
 }
 
 #[test]
@@ -149,13 +174,8 @@ fn follow(steps: &[Step], export: &str, dir: &Path, base_port: u16) -> (Dev, Pat
 fn the_tour_works_as_documented() {
     let port_block = PortBlock::take();
     let base_port = port_block.base_port();
-    let parent = tempfile::Builder::new()
-        .prefix("tour-")
-        .tempdir_in(usual_disk())
-        .expect("a directory");
-    let dir = parent.path();
-    fs::create_dir_all(dir.join("target/debug")).expect("a directory");
-    std::os::unix::fs::symlink(TORC, dir.join("target/debug/torc")).expect("a link");
+    let clone = clone_with_program();
+    let dir = clone.path();
 
     let steps = steps(PAGE, base_port);
     let starts_again = steps.iter().rposition(|step| step.command.starts_with(START));
