@@ -84,6 +84,14 @@ groups:
           summary: "a bucket's local quorum needs all its replicas in a data centre, so one dead node fails requests{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
           action: "Give it three copies in each data centre that uses it: `torc bucket set BUCKET --placement DC=3,...`."
           manual: "docs/operations/data-centres.md#place-the-buckets"
+      - alert: TorcDataCentreUnused
+        expr: max by (job, bucket) (torc_finding{finding="data_centre_unused"} > 0)
+        for: 1h
+        labels: { severity: ticket, finding: data_centre_unused }
+        annotations:
+          summary: "a data centre has joined and holds nothing, since the buckets stay where they are until you choose{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
+          action: "Give the buckets that it is to serve a `--placement` there, or run `torc cluster apply --spread`. If it is to hold nothing, run `torc cluster pin DC`."
+          manual: "docs/operations/data-centres.md#add-a-site"
       - alert: TorcQuotaNear
         expr: torc_finding{finding="quota_near"} > 0
         for: 5m

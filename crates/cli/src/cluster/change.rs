@@ -43,6 +43,9 @@ pub struct ChangeArgs {
     /// Move nothing until the cluster has this many nodes, for five minutes at most
     #[arg(long, value_name = "N")]
     expect_nodes: Option<u32>,
+    /// Spread the buckets that have no placement over all data centres
+    #[arg(long, conflicts_with_all = ["leave", "machine", "remove", "capacity", "expect_nodes"])]
+    spread: bool,
 }
 
 impl ChangeArgs {
@@ -52,6 +55,7 @@ impl ChangeArgs {
             remove: self.remove.clone(),
             capacity: BTreeMap::from_iter(self.capacity.clone()),
             expect_nodes: self.expect_nodes.unwrap_or(0),
+            spread: self.spread,
             ..ChangeBody::default()
         })
     }

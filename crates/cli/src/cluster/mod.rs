@@ -84,7 +84,7 @@ pub enum ClusterCommand {
         /// The bucket
         bucket: String,
     },
-    /// Keep the buckets that have no placement in one data centre; run it before another one joins
+    /// Keep the buckets that have no placement in one data centre, or bring them back there
     Pin {
         /// The data centre [default: the cluster's only one]
         dc: Option<String>,

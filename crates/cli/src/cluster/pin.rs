@@ -1,5 +1,4 @@
-//! `torc cluster pin`: gives each bucket without a placement one in a single data centre, so that it does not spread
-//! over another one that joins.
+//! `torc cluster pin`: gives each bucket without a placement one in a single data centre, so that it uses no other.
 
 use std::collections::BTreeMap;
 

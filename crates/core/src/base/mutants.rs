@@ -397,6 +397,8 @@ torc_txn::planted_bugs! {
     VotersShareMachine: Scenario("machines::the_machine_of_the_founder_crashes"),
     /// A member that is given a machine causes no plan.
     MachineUnplanned: Scenario("machines::the_nodes_name_other_machines"),
+    /// A bucket that has all its copies spreads over a data centre that joins.
+    NewDataCentreTakesData: Scenario("data_centres::a_further_site_joins_and_is_cut_off"),
     /// The autoscaler removes nodes as quickly as it adds them.
     NoRest: Scenario("members::the_load_swings_across_the_thresholds"),
     /// A replica takes other replicas' writes however much waits for its disk.

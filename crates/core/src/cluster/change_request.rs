@@ -27,6 +27,8 @@ pub struct ChangeRequest {
     pub capacity: BTreeMap<String, u32>,
     /// Nothing is planned until the cluster has this many nodes.
     pub expect_nodes: u32,
+    /// Buckets that name no data centres spread over all. Such a request asks for nothing else.
+    pub spread: bool,
     /// The nodes that the operator has agreed to remove at once. If the request would remove other ones, it is refused
     /// as stale: a node may die after the operator saw the preview, which turns its leave into a removal.
     pub removes: Option<BTreeSet<String>>,
@@ -129,7 +131,11 @@ impl ChangeRequest {
         let awaited = if wanted > present { wanted } else { 0 };
         let mut after = tried(awaited).map_err(Objection::Refused)?;
         to_come.into_iter().for_each(|member| after.add_member(member));
-        let (plan, obstacle) = match RingPlan::new(&after, &liveness.conditions(cluster)) {
+        let mut conditions = liveness.conditions(cluster);
+        if self.spread {
+            conditions.spread.extend(cluster.placements.keys());
+        }
+        let (plan, obstacle) = match RingPlan::new(&after, &conditions) {
             Ok(plan @ RingPlan { left_out, .. }) => (plan, left_out),
             // A dead node is lost whether or not its replicas have somewhere else to go.
             Err(obstacle) if capacities.is_empty() && !removed.is_empty() => (RingPlan::default(), Some(obstacle)),
@@ -143,8 +149,12 @@ impl ChangeRequest {
                 Phase::Settled | Phase::Blocked(_) => plan.goals.is_empty(),
                 Phase::Aborted => false,
             };
+        let spreading = (self.spread && !plan.goals.is_empty()).then(|| plan.goals.clone());
         after.plan(expected, expected, plan.goals).map_err(Objection::Refused)?;
-        let command = if is_repeat {
+        let command = if let Some(goals) = spreading {
+            // The planner would leave the buckets where they are, so this request brings its own first plan.
+            Command::Plan { expected, goals }
+        } else if is_repeat {
             Command::confirming(expected)
         } else {
             Command::ChangeRequest {
@@ -164,7 +174,9 @@ impl ChangeRequest {
         })
     }
 
-    fn names_nobody(&self) -> bool {
+    /// True if no node is to leave, to be removed or replaced, or to get another capacity.
+    #[must_use]
+    pub fn names_nobody(&self) -> bool {
         self.leave.is_empty() && self.remove.is_empty() && self.replace.is_empty() && self.capacity.is_empty()
     }
 

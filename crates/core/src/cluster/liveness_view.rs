@@ -83,6 +83,7 @@ impl LivenessView {
             away: self.away.clone(),
             free: self.usage.iter().map(|(id, usage)| (*id, usage.free_bytes)).collect(),
             partition_bytes: cluster.placements().map(|(id, _)| (id, bytes)).collect(),
+            spread: BTreeSet::new(),
         }
     }
 

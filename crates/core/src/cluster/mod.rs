@@ -13,6 +13,7 @@ mod buckets;
 mod change_request;
 mod codec;
 mod command;
+mod data_centres;
 mod databases;
 mod descriptors;
 mod founding;

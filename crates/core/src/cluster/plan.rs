@@ -5,12 +5,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::base::id::{NodeId, PartitionId};
+use crate::base::id::{BucketId, NodeId, PartitionId};
 use crate::base::mutants::{Mutant, active};
-use crate::cluster::ring::{self, Before, Wanted};
-use crate::cluster::{Cluster, Copies, Move, Part, PartId, Placement, PlacementId, Replicas};
+use crate::cluster::ring::{self, Before, RingNode, Wanted};
+use crate::cluster::{Cluster, Command, Copies, Move, Part, PartId, Placement, PlacementId, Replicas};
 
-/// What the nodes report about themselves, outside the metadata log.
+/// What a plan respects beside the metadata log: what the nodes report about themselves, and what an operator asks.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Conditions {
     /// Nodes that don't answer. They keep what they have, and are to get nothing.
@@ -19,6 +19,8 @@ pub struct Conditions {
     pub free: BTreeMap<NodeId, u64>,
     /// The bytes of one partition, on average.
     pub partition_bytes: BTreeMap<PlacementId, u64>,
+    /// The placements that an operator spreads over all data centres. The others stay in theirs (`data_centres.rs`).
+    pub spread: BTreeSet<PlacementId>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -73,7 +75,9 @@ impl RingPlan {
                 continue;
             }
             let before: Vec<Before> = placement.parts.iter().map(|part| before(part, conditions)).collect();
-            let next = cluster.place_apart(*id, &before, &placement.wanted);
+            let home = cluster.home_of(&placement.parts, &placement.wanted);
+            let holders = cluster.holders_in(home.filter(|_| !conditions.spread.contains(id)));
+            let next = cluster.place_apart(*id, &before, &holders, &placement.wanted);
             for (at, (part, mut copies)) in placement.parts.iter().zip(next).enumerate() {
                 let place = PartId {
                     placement: *id,
@@ -150,44 +154,69 @@ fn before(part: &Part, conditions: &Conditions) -> Before {
     Before { holders, barred }
 }
 
+fn place_anew(before: &[Before], holders: &[RingNode], wanted: &Wanted) -> Vec<Copies> {
+    if holders.is_empty() {
+        return Vec::new();
+    }
+    let placement = ring::Placement::after(before, holders, wanted);
+    let ids = |indices: &[u16]| -> Replicas { indices.iter().map(|at| placement.nodes()[usize::from(*at)]).collect() };
+    let copies = |at: usize| Copies {
+        replicas: ids(placement.replicas(PartitionId(at as u16))),
+        fallbacks: ids(placement.fallbacks(PartitionId(at as u16))),
+    };
+    (0..before.len()).map(copies).collect()
+}
+
 impl Cluster {
     /// Where the partitions of a bucket with this replication would be, if no other bucket has the same.
     #[must_use]
     pub(crate) fn place_new(&self, wanted: &Wanted) -> Vec<Copies> {
-        self.place_anew(&vec![Before::default(); usize::from(self.partitions)], wanted)
+        let before = vec![Before::default(); usize::from(self.partitions)];
+        place_anew(&before, &self.holders_in(self.home_of(&[], wanted)), wanted)
+    }
+
+    /// The plan that spreads a bucket, and those that share its placement, over all data centres.
+    ///
+    /// # Errors
+    /// Why there is no plan.
+    pub fn to_spread(&self, bucket: BucketId, mut conditions: Conditions) -> Result<Command, Obstacle> {
+        conditions
+            .spread
+            .extend(self.buckets.get(&bucket).map(|(_, placement)| *placement));
+        Ok(Command::Plan {
+            expected: self.epoch,
+            goals: RingPlan::new(self, &conditions)?.goals,
+        })
+    }
+
+    /// The members that may hold replicas, in these data centres or in all.
+    fn holders_in(&self, dcs: Option<BTreeSet<&str>>) -> Vec<RingNode> {
+        let is_there = |dc: &str| dcs.as_ref().is_none_or(|dcs| dcs.contains(dc));
+        let holders = self
+            .members()
+            .filter(|(_, member)| member.may_hold() && is_there(&member.dc));
+        holders.map(RingNode::from).collect()
     }
 
     /// Places the partitions of a placement in classes, and balances each class by itself. A partition may hold a Raft
     /// group of a split bucket, and so some of that bucket's slots (classes of keys). Partitions with about as many
     /// slots form a class, and so do those with none. Otherwise it would be chance how much of a split bucket a node
     /// gets.
-    fn place_apart(&self, id: PlacementId, before: &[Before], wanted: &Wanted) -> Vec<Copies> {
+    fn place_apart(&self, id: PlacementId, before: &[Before], holders: &[RingNode], wanted: &Wanted) -> Vec<Copies> {
         let mut classes = BTreeMap::<_, Vec<_>>::new();
         let mut next = vec![Copies::default(); before.len()];
         for (at, slots) in self.slots_by_partition(id).into_iter().enumerate() {
             classes.entry((slots + slots / 2).checked_ilog2()).or_default().push(at);
         }
         for class in classes.into_values() {
-            let placed = self.place_anew(&Vec::from_iter(class.iter().map(|at| before[*at].clone())), wanted);
+            let placed = place_anew(
+                &Vec::from_iter(class.iter().map(|at| before[*at].clone())),
+                holders,
+                wanted,
+            );
             class.into_iter().zip(placed).for_each(|(at, copies)| next[at] = copies);
         }
         next
-    }
-
-    fn place_anew(&self, before: &[Before], wanted: &Wanted) -> Vec<Copies> {
-        let holders = self.members().filter(|(_, member)| member.may_hold());
-        let members: Vec<ring::RingNode> = holders.map(ring::RingNode::from).collect();
-        if members.is_empty() {
-            return Vec::new();
-        }
-        let placement = ring::Placement::after(before, &members, wanted);
-        let ids =
-            |indices: &[u16]| -> Replicas { indices.iter().map(|at| placement.nodes()[usize::from(*at)]).collect() };
-        let copies = |at: usize| Copies {
-            replicas: ids(placement.replicas(PartitionId(at as u16))),
-            fallbacks: ids(placement.fallbacks(PartitionId(at as u16))),
-        };
-        (0..before.len()).map(copies).collect()
     }
 
     /// Checks that the nodes that stay are enough to keep as many replicas as living nodes hold now, up to the wanted

@@ -84,6 +84,11 @@ table! {
         alert "TorcLocalQuorumFragile" after "1h":
         "a bucket's local quorum needs all its replicas in a data centre, so one dead node fails requests",
         "Give it three copies in each data centre that uses it: `torc bucket set BUCKET --placement DC=3,...`.";
+    DATA_CENTRE_UNUSED = "data_centre_unused", Warning, Cluster, "operations/data-centres.md#add-a-site",
+        alert "TorcDataCentreUnused" after "1h":
+        "a data centre has joined and holds nothing, since the buckets stay where they are until you choose",
+        "Give the buckets that it is to serve a `--placement` there, or run `torc cluster apply --spread`. If it is to \
+         hold nothing, run `torc cluster pin DC`.";
     QUOTA_NEAR = "quota_near", Warning, Node, "operations/sharing.md#quotas",
         alert "TorcQuotaNear" after "5m":
         "a bucket or a table uses over four fifths of its bytes_max or its requests_max",

@@ -8,7 +8,7 @@ use torc_core::model::causality::Value;
 use torc_core::model::command::{Command, PutAction, Ttl};
 use torc_core::model::keyspace::Update;
 use torc_core::model::outcome::Outcome;
-use torc_core::model::quorum::QuorumSize::LocalQuorum;
+use torc_core::model::quorum::QuorumSize::{All, LocalQuorum};
 use torc_core::protocol::work::Work;
 
 use crate::rng::Rng;
@@ -180,5 +180,29 @@ pub(crate) fn a_disk_is_lost_while_a_far_node_is_down(seed: u64) {
         fixture.world.kill(wiped, Death::Wipe, 1_000_000);
         fixture.until(|fixture| fixture.world.cluster_at(wiped).is_some() && is_ready(fixture, wiped));
         assert!(fixture.holds(wiped));
+    }
+}
+
+/// A node of a third data centre joins a cluster whose bucket has all its copies, and is then cut off. The bucket names
+/// no data centres, and must have stayed in the first two.
+pub(crate) fn a_further_site_joins_and_is_cut_off(seed: u64) {
+    const NEW: usize = 2;
+    let bucket = Bucket {
+        n: 2,
+        ..Bucket::available(BucketId(1), BUCKET, Conflict::Lww)
+    };
+    let mut fixture = Fixture::with_setup(seed, NEW, bucket, |setup| {
+        setup.dcs = 3;
+        setup.partitions = 16;
+    });
+    fixture.start(NEW);
+    fixture.until(|fixture| fixture.cluster().member(id(NEW)).is_some());
+    fixture.replan();
+    fixture.come_to_rest();
+    (0..NEW).for_each(|host| fixture.world.network.cut(host, NEW));
+    for key in 0..32 {
+        let put = fixture.to_write_with(Some("v"), All, |put| put.target.key = key.to_string().into());
+        let outcome = fixture.outcome_of(0, put);
+        assert!(matches!(outcome, Outcome::Written(_)), "key {key}: {outcome:?}");
     }
 }

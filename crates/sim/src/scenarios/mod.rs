@@ -124,6 +124,7 @@ const SCENARIOS: &[(&str, Scenario)] = named![
     counters::the_owner_of_a_share_misses_its_fold,
     counters::two_replicas_start_a_counter_again,
     data_centres::a_disk_is_lost_while_a_far_node_is_down,
+    data_centres::a_further_site_joins_and_is_cut_off,
     data_centres::a_link_is_too_narrow_for_the_writes,
     data_centres::a_node_restarts_during_a_cut,
     data_centres::a_site_catches_up_over_a_narrow_link,

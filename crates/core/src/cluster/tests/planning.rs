@@ -1,6 +1,7 @@
 //! Tests of the planner, which turns changes of the membership into moves of partitions. The nodes take the steps of
 //! those moves in random order.
 
+mod data_centres;
 mod disturbed;
 
 use std::collections::BTreeMap;

@@ -20,6 +20,9 @@ pub struct ChangeBody {
     pub capacity: BTreeMap<String, u32>,
     /// Nothing moves until the cluster has this many nodes, for five minutes at most.
     pub expect_nodes: u32,
+    /// Buckets without a placement spread over all data centres. No other change can come with this one.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub spread: bool,
     /// That of the plan which the client has seen. The change is refused if something was decided since.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub epoch: Option<u64>,

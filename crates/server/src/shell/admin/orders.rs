@@ -5,7 +5,9 @@ use std::sync::Arc;
 
 use http::StatusCode;
 use tokio::sync::Semaphore;
-use torc_core::cluster::{Answer, ChangeRequest, Cluster, Command, LivenessView, Refusal};
+use torc_core::base::id::BucketId;
+use torc_core::cluster::ring::Wanted;
+use torc_core::cluster::{Answer, ChangeRequest, Cluster, Command, LivenessView, Objection, Refusal};
 use torc_core::model::bucket::{Bucket, TABLES_BUCKET_ID};
 use torc_core::orders::{ChangeOrder, DoubtWait};
 use torc_frontends::http::api::BucketMode;
@@ -142,9 +144,18 @@ async fn put_bucket(shell: &Shell, bucket: Box<BucketChange>) -> Result<HttpRepl
         if let Command::Create { bucket, .. } = &mut command {
             stamp(bucket, cluster);
         }
-        Ok((command, ()))
+        let unpinned = unpinned_by(&command, cluster);
+        Ok((command, unpinned))
     };
-    let (answer, ()) = change(shell, make).await?;
+    let (answer, unpinned) = change(shell, make).await?;
+    if let Some(id) = unpinned {
+        let make = move |cluster: &Cluster, liveness: &LivenessView| {
+            let plan = cluster.to_spread(id, liveness.conditions(cluster));
+            let refuse = |obstacle| Problem::of_objection(Objection::Obstacle(obstacle), cluster);
+            Ok((plan.map_err(refuse)?, ()))
+        };
+        change(shell, make).await?;
+    }
     let ring = shell.shared.ring();
     if let Some(tables_bucket) = ring
         .catalog()
@@ -165,6 +176,18 @@ async fn put_bucket(shell: &Shell, bucket: Box<BucketChange>) -> Result<HttpRepl
         reply.status = StatusCode::CREATED;
     }
     Ok(reply)
+}
+
+/// The bucket whose data centres a command replaces by the placement `spread`. The planner alone would leave it in them.
+fn unpinned_by(command: &Command, cluster: &Cluster) -> Option<BucketId> {
+    let Command::Adjust { bucket, wanted, .. } = command else {
+        return None;
+    };
+    matches!(
+        (cluster.wanted_by(bucket.id)?, wanted),
+        (Wanted::ByDc(_), Wanted::Copies(_))
+    )
+    .then_some(bucket.id)
 }
 
 /// Runs a computation on the current cluster state, off the node's thread.

@@ -24,6 +24,10 @@ pub(super) fn check(shell: &Shell, report: &mut Report) {
         report.add(table::DATA_CENTRE_BEHIND.found(format!("data centre {}", far.join(", and "))));
     }
     let ring = shell.shared.ring();
+    let unused = ring.cluster().unused_data_centres();
+    if !unused.is_empty() {
+        report.add(table::DATA_CENTRE_UNUSED.found(format!("data centre {} holds nothing", unused.join(" and "))));
+    }
     for bucket in ring.available().filter_map(|id| ring.catalog().bucket(id)) {
         if let Some((dc, copies)) = fragile_data_centre(bucket, &ring) {
             let name = &*bucket.name;

@@ -13,7 +13,6 @@ use tokio::task::JoinSet;
 use torc_core::base::features;
 use torc_core::base::id::{NodeId, Token};
 use torc_core::cluster::handshake::{Bootstrap, Hello, Next, Reply};
-use torc_core::cluster::ring::Wanted;
 use torc_core::cluster::{Cluster, Member, Snapshot, Upgrade};
 use torc_core::metadata::group::known;
 use torc_core::model::bucket::Bucket;
@@ -148,22 +147,6 @@ pub fn resume(config: &Config, id: NodeId, cluster: &Cluster) -> anyhow::Result<
     Ok(None)
 }
 
-/// Warns if this node is the first of its data centre, and buckets have no placement.
-fn warn_of_spreading(cluster: &Cluster, dc: &str) {
-    let (own, others): (Vec<_>, Vec<_>) = cluster.members().partition(|(_, member)| *member.dc == *dc);
-    let buckets = cluster.buckets().map(|(bucket, _)| bucket);
-    let spread = buckets.filter(|bucket| matches!(cluster.wanted_by(bucket.id), Some(Wanted::Copies(_))));
-    let names = Vec::from_iter(spread.map(|bucket| &*bucket.name));
-    if own.len() == 1 && !others.is_empty() && !names.is_empty() {
-        tracing::warn!(
-            dc,
-            buckets = names.join(", "),
-            "this node begins a new data centre, so the buckets without a placement spread over it, and their requests \
-             will cross the link. To keep them where they are, run `torc cluster pin DC`"
-        );
-    }
-}
-
 /// Calls the known addresses in rounds until this node joins or founds a cluster. Returns the first content of the
 /// node's Raft log of the cluster's state.
 async fn find_cluster(
@@ -189,7 +172,6 @@ async fn find_cluster(
         match next {
             Next::Join(id, snapshot) => {
                 tracing::info!(cluster = config.cluster, id = id.0, "this node has joined its cluster");
-                warn_of_spreading(&snapshot.cluster, &config.dc);
                 return Ok(snapshot.log_of(id, seed()));
             }
             Next::Found(members) if members.len() == 1 && began.elapsed() < LISTEN_TIME => {

@@ -113,25 +113,33 @@ fn a_site_without_copies_backs_up_those_of_another() {
     assert!(run(&cluster, "--json backup now").contains("it has m as one data centre held them"));
 }
 
+/// Buckets once spread over a site as soon as it joined, and the first site then failed requests when the link was cut.
 #[test]
-#[ignore = "slow: cargo xtask ci slow-tests"]
-fn pinned_buckets_stay_when_a_site_joins_and_the_others_are_named() {
+#[ignore = "takes seconds: cargo xtask ci tests"]
+fn buckets_stay_when_a_site_joins_until_the_operator_chooses() {
     let mut cluster = Cluster::start(&Settings {
         top: "partitions = 4",
         ..Settings::default()
     });
-    assert!(run(&cluster, "cluster pin").contains("Pinned to dc1: default, redis, strong"));
-    cluster.make_bucket("loose", r#"{"r":"local_quorum"}"#);
+    cluster.make_bucket("local", r#"{"r":"local_quorum"}"#);
     let node = cluster.add();
     node.set("dc", r#""dc2""#);
     node.start();
     node.await_ready();
-    assert!(node.log().contains("spread over it") && node.log().contains(r#"buckets="loose""#));
-    run(&cluster, "cluster wait");
+    let held_far = |line: &str| {
+        run(&cluster, line);
+        run(&cluster, "cluster wait");
+        cluster[0].members("holds")[3].as_u64().expect("a count")
+    };
+    assert_eq!(held_far("bucket create pair --n 2"), 0);
+    let unused = come(&cluster[0], &[&table::DATA_CENTRE_UNUSED]);
+
+    assert_eq!(held_far("cluster apply --spread --yes"), 8);
+    unused.go(&cluster[0]);
     let fragile = come(&cluster[0], &[&table::LOCAL_QUORUM_FRAGILE]);
+
     assert!(err(&torc(&cluster, &["cluster", "pin"])).contains("dc1, dc2"));
-    assert!(run(&cluster, "cluster pin dc1").contains("Pinned to dc1: loose."));
-    run(&cluster, "cluster wait");
+    assert_eq!(held_far("cluster pin dc1"), 0);
     fragile.go(&cluster[0]);
-    assert_eq!(cluster[0].members("holds")[3], 0);
+    assert_eq!(held_far("bucket set pair --placement spread"), 4);
 }

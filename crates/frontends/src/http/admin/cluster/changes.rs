@@ -40,8 +40,14 @@ pub(crate) fn parse_change_request(body: &[u8]) -> Result<(ChangeRequest, Option
         replace: body.replace,
         capacity: body.capacity,
         expect_nodes: body.expect_nodes,
+        spread: body.spread,
         removes: body.removes.map(BTreeSet::from_iter),
     };
+    if change_request.spread && (change_request.expect_nodes > 0 || !change_request.names_nobody()) {
+        return Err(Problem::bad_request(
+            "'spread' can't be combined with other changes; make those first",
+        ));
+    }
     Ok((change_request, body.epoch))
 }
 
