@@ -30,8 +30,8 @@ pub trait NodeView {
     fn subscribed(&self, kind: SubscriptionKind) -> Vec<Bytes>;
     /// How many subscribers a channel has at all nodes.
     fn subscribers(&self, kind: SubscriptionKind, name: &[u8]) -> usize;
-    /// True if FLUSHALL is to empty all databases, which a script can't do.
-    fn flushall_empties_all(&self) -> bool;
+    /// True if FLUSHALL in this database would have to empty or search others, which a script can't do.
+    fn flushall_reaches_further(&self, database: Option<i64>) -> bool;
 }
 
 /// A running script. It may be dropped whenever it has stopped.

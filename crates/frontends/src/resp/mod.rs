@@ -25,6 +25,7 @@ mod wire;
 #[cfg(test)]
 mod tests;
 
+pub use commands::databases::other_databases;
 pub use commands::info::info_of_node;
 pub use connection::Connection;
 pub use consistent::early_replies::EarlyReplies;

@@ -158,8 +158,8 @@ const TOP_FIELDS: &[Field] = &[
         "redis_flushall",
         Kind::Choice(&["bucket", "all"]),
         "bucket",
-        "What `FLUSHALL` empties: the connection's `bucket`, or `all` databases; the same on every node \
-         ([more](redis.md#flushall))",
+        "What `FLUSHALL` empties: the connection's `bucket` if no other database has keys, or `all` databases; the \
+         same on every node ([more](redis.md#flushall))",
     ),
     field(
         "sentinel_names",

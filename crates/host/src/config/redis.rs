@@ -27,7 +27,7 @@ pub enum RedisMode {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum FlushScope {
-    /// The connection's bucket.
+    /// The connection's bucket, and only while the other databases are empty.
     Bucket,
     /// That, and the buckets of all databases.
     All,

@@ -168,3 +168,30 @@ fn flushall_of_all_databases_is_refused_whole_where_it_cannot_be_done_whole() {
         "a node that is alone creates no bucket to empty it"
     );
 }
+
+#[test]
+#[ignore = "takes seconds: cargo xtask ci tests"]
+fn by_default_flushall_neither_leaves_nor_destroys_the_keys_of_other_databases() {
+    let cluster = Cluster::start(&Settings {
+        top: "redis = \"consistent\"",
+        ..Settings::default()
+    });
+    let mut own = cluster[0].database(0);
+    let script = "EVAL return(redis.call('flushall')) 0";
+    own.insist(&[b"SET", b"k", b"own"]);
+    assert_eq!(own.call(script), Reply::ok(), "no other database was ever used");
+    own.insist(&[b"SET", b"k", b"own"]);
+
+    let mut other = cluster[0].database(9);
+    other.insist(&[b"SET", b"k", b"other"]);
+    assert!(own.call("FLUSHALL").text().contains("database 9 has keys"));
+    assert!(own.call(script).text().contains("call FLUSHDB"));
+    assert_eq!([own.call("GET k").text(), other.call("GET k").text()], ["own", "other"]);
+
+    other.call("PEXPIRE k 1");
+    eventually("the other key has expired", Duration::from_secs(10), || {
+        own.call("FLUSHALL") == Reply::ok()
+    });
+    assert_eq!(own.call("GET k"), Reply::Nil);
+    assert_eq!(buckets(&cluster).len(), 4, "no unused database was created");
+}

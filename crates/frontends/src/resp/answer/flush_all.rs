@@ -1,11 +1,13 @@
-//! FLUSHALL of all databases. The consistent buckets are emptied together, and then the available ones, one by one. A
-//! failure does not stop the rest, and the reply is OK only if every bucket was emptied.
+//! FLUSHALL. It first looks for a key in the databases that it must spare, and is refused if it finds one: OK would then
+//! be wrong. Then the consistent buckets are emptied together, and the available ones one by one. A failure does not stop
+//! the rest, and the reply is OK only if every bucket was emptied.
 
 use std::borrow::Cow;
 use std::sync::Arc;
 
+use torc_core::access::{Need, allows};
 use torc_core::model::bucket::{Bucket, Mode};
-use torc_core::model::command::{Call, Clear, Command, CommandBatch, Options};
+use torc_core::model::command::{Call, Clear, Command, CommandBatch, Keys, KeysStart, KeysWant, Options};
 use torc_core::model::outcome::Outcome;
 use torc_redis::{Job, RedisJob, RedisReplies as _, Reply};
 
@@ -13,11 +15,16 @@ use crate::resp::answer::context::AnswerContext;
 use crate::resp::answer::{Answer, Next};
 use crate::resp::wire::refused::of_failure;
 
+const WAYS_OUT: &str =
+    "send FLUSHDB to empty this database, or set `redis_flushall = \"all\"` at every node to let FLUSHALL empty all";
+
 #[derive(Debug)]
 pub(crate) struct FlushAll {
+    /// The spared databases that the submitted command searches, in the order of its outcomes.
+    searches: Vec<Search>,
     /// The buckets that the submitted command empties, in the order of its outcomes.
     current: Vec<Arc<Bucket>>,
-    /// The available buckets that are still to be emptied.
+    /// The buckets that are still to be emptied.
     later: Vec<Arc<Bucket>>,
     options: Options,
     buckets: usize,
@@ -28,26 +35,39 @@ pub(crate) struct FlushAll {
     failure: Option<String>,
 }
 
+/// The search for a key in one database.
+#[derive(Debug)]
+struct Search {
+    database: u64,
+    bucket: Arc<Bucket>,
+    /// Where the next page of an available bucket begins.
+    start: KeysStart,
+}
+
 impl FlushAll {
-    /// The first command, and the answer that runs the others; `None` if there is no bucket.
-    pub(crate) fn start(buckets: Vec<Arc<Bucket>>, options: Options) -> Option<(Command, Answer)> {
-        let count = buckets.len();
-        let (current, later) = buckets.into_iter().partition(|bucket| bucket.mode == Mode::Consistent);
+    /// The first command, and the answer that runs the others; `None` if there is nothing to do. The `spared` databases
+    /// come with their numbers.
+    pub(crate) fn start(
+        emptied: Vec<Arc<Bucket>>,
+        spared: Vec<(u64, Arc<Bucket>)>,
+        options: Options,
+    ) -> Option<(Command, Answer)> {
+        let search = |(database, bucket)| Search {
+            database,
+            bucket,
+            start: KeysStart::Beginning,
+        };
         let mut flush = Box::new(Self {
-            current,
-            later,
+            searches: spared.into_iter().map(search).collect(),
+            current: Vec::new(),
+            buckets: emptied.len(),
+            later: emptied,
             options,
-            buckets: count,
             emptied: 0,
             copies_min: u8::MAX,
             failure: None,
         });
-        let command = if flush.current.is_empty() {
-            flush.next_available()?
-        } else {
-            flush.all_consistent()
-        };
-        Some((command, Answer::FlushAll(flush)))
+        Some((flush.next_command()?, Answer::FlushAll(flush)))
     }
 
     /// Handles the outcome of the submitted command.
@@ -60,20 +80,12 @@ impl FlushAll {
             Outcome::Batch(outcomes) => outcomes,
             one => vec![one],
         };
-        for (bucket, outcome) in self.current.iter().zip(outcomes) {
-            match copies_of(outcome) {
-                Ok(copies) => {
-                    self.emptied += 1;
-                    self.copies_min = self.copies_min.min(copies);
-                }
-                Err(why) => {
-                    _ = self
-                        .failure
-                        .get_or_insert_with(|| format!("'{}' answered {why}", bucket.name))
-                }
-            }
+        if self.searches.is_empty() {
+            self.on_emptied(outcomes)?;
+        } else {
+            self.on_searched(outcomes, cx)?;
         }
-        if let Some(command) = self.next_available() {
+        if let Some(command) = self.next_command() {
             return Ok(Next::Ask(command, Answer::FlushAll(self)));
         }
         if self.emptied < self.buckets {
@@ -90,24 +102,79 @@ impl FlushAll {
         Ok(Next::Done)
     }
 
-    fn all_consistent(&self) -> Command {
-        let flush = |bucket: &Arc<Bucket>| {
-            Command::Call(Call {
-                bucket: bucket.id,
-                job: Job::of(&[b"FLUSHDB"]),
-                wait_ms: 0,
-                options: Options {
-                    timeout_ms: self.options.timeout_ms,
-                    ..Options::default()
-                },
-            })
-        };
-        Command::Batch(CommandBatch {
-            commands: self.current.iter().map(flush).collect(),
-        })
+    fn on_searched(&mut self, outcomes: Vec<Outcome>, cx: &AnswerContext<'_>) -> Result<(), String> {
+        for (search, outcome) in std::mem::take(&mut self.searches).into_iter().zip(outcomes) {
+            let found = match outcome {
+                Outcome::Keys(page) if page.items.is_empty() => {
+                    let start = page.next.map(KeysStart::At);
+                    self.searches.extend(start.map(|start| Search { start, ..search }));
+                    continue;
+                }
+                Outcome::Replies(replies, _) if matches!(replies.decode().as_deref(), Some([Reply::Nil])) => continue,
+                Outcome::Failed(failure) => format!("may have keys ({})", of_failure(&failure)),
+                _ => "has keys".to_owned(),
+            };
+            let why = match allows(&cx.host.identity().rights, Need::Read(&search.bucket.name)) {
+                Ok(_) => format!("database {} {found}", search.database),
+                Err(_) => "other databases may have keys".to_owned(),
+            };
+            return Err(format!("ERR FLUSHALL has emptied nothing, since {why}; {WAYS_OUT}"));
+        }
+        Ok(())
     }
 
-    fn next_available(&mut self) -> Option<Command> {
+    /// Fails with the bucket's own error if there is only one, since that says whether the flush may have been applied.
+    fn on_emptied(&mut self, outcomes: Vec<Outcome>) -> Result<(), Cow<'static, str>> {
+        for (bucket, outcome) in self.current.iter().zip(outcomes) {
+            match copies_of(outcome) {
+                Ok(copies) => {
+                    self.emptied += 1;
+                    self.copies_min = self.copies_min.min(copies);
+                }
+                Err(why) if self.buckets == 1 => return Err(why),
+                Err(why) => {
+                    _ = self
+                        .failure
+                        .get_or_insert_with(|| format!("'{}' answered {why}", bucket.name))
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn next_command(&mut self) -> Option<Command> {
+        // The connection's quorums were chosen for the available buckets that it empties.
+        let options = Options {
+            timeout_ms: self.options.timeout_ms,
+            ..Options::default()
+        };
+        let call = |bucket: &Bucket, command: &[u8]| {
+            Command::Call(Call {
+                bucket: bucket.id,
+                job: Job::of(&[command]),
+                wait_ms: 0,
+                options,
+            })
+        };
+        let search = |search: &Search| match search.bucket.mode {
+            // DBSIZE would count keys that have expired and are not deleted yet.
+            Mode::Consistent => call(&search.bucket, b"RANDOMKEY"),
+            Mode::Available => Command::Keys(Keys {
+                bucket: search.bucket.id,
+                start: search.start.clone(),
+                want: KeysWant::Keys(1),
+                options,
+            }),
+        };
+        if !self.searches.is_empty() {
+            let commands = self.searches.iter().map(search).collect();
+            return Some(Command::Batch(CommandBatch { commands }));
+        }
+        self.current = (self.later.extract_if(.., |bucket| bucket.mode == Mode::Consistent)).collect();
+        if !self.current.is_empty() {
+            let commands = self.current.iter().map(|bucket| call(bucket, b"FLUSHDB")).collect();
+            return Some(Command::Batch(CommandBatch { commands }));
+        }
         let bucket = self.later.pop()?;
         let command = Command::Clear(Clear {
             bucket: bucket.id,

@@ -96,7 +96,7 @@ pub(crate) enum Answer {
     Following { bucket: BucketId, says_ok: bool },
     /// MOVE, COPY, MIGRATE.
     Transfer(Box<Transfer>),
-    /// FLUSHALL of all databases.
+    /// FLUSHALL.
     FlushAll(Box<FlushAll>),
     /// WAIT, or with `is_of_disks` WAITAOF: how many further nodes hold the connection's last write.
     Holders { is_of_disks: bool },

@@ -6,13 +6,11 @@ use std::sync::Arc;
 use bytes::Bytes;
 use torc_core::access::Need;
 use torc_core::base::id::BucketId;
-use torc_core::model::bucket::{Bucket, Conflict, Mode};
+use torc_core::model::bucket::{Bucket, Catalog, Conflict, Mode};
 use torc_redis::options::{CopyOption, check_flush, copy_options};
 
 use crate::resp::answer::{Answer, Destination, FlushAll, Transfer};
 use crate::resp::commands::call::{Call, CommandPlan};
-use crate::resp::commands::scans;
-use crate::resp::host::Host;
 use crate::resp::host::request::{HostRequest, RemoteCommands};
 use crate::resp::session::choice::BucketChoice;
 use crate::resp::table::CommandSpec;
@@ -32,12 +30,9 @@ pub(crate) fn move_key(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     to_database(call, 2, 1, false)
 }
 
-/// True for a COPY that names a database, and for a FLUSHALL that empties all databases.
-pub(crate) fn reaches_beyond_bucket(spec: &CommandSpec, args: Args<'_>, host: &dyn Host) -> bool {
-    match spec.name {
-        "flushall" => host.flushall_empties_all(),
-        _ => (3..args.len()).any(|index| args.is(index, "db")),
-    }
+/// True for FLUSHALL, and for a COPY that names a database.
+pub(crate) fn reaches_beyond_bucket(spec: &CommandSpec, args: Args<'_>) -> bool {
+    spec.name == "flushall" || (3..args.len()).any(|index| args.is(index, "db"))
 }
 
 /// `COPY source destination DB database [REPLACE]`
@@ -159,13 +154,42 @@ pub(crate) fn swapdb(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     ))))
 }
 
-/// `FLUSHALL [ASYNC | SYNC]`: empties the connection's bucket and, if the node is so configured, those of all
-/// databases. Whatever can be checked is checked before the first is emptied.
+/// `FLUSHALL [ASYNC | SYNC]`: empties the connection's bucket. Those of the other databases are emptied too if the node
+/// is so configured, and otherwise must be empty. Whatever can be checked is checked before the first is emptied.
 pub(crate) fn flushall(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
-    if !call.host.flushall_empties_all() {
-        return scans::flush(call);
-    }
     check_flush(&call.args)?;
+    let (emptied, spared) = if call.host.flushall_empties_all() {
+        (all_to_empty(call)?, Vec::new())
+    } else {
+        let own = Arc::clone(call.bucket()?);
+        let spared = other_databases(call.host.catalog(), Some(&own.name), |bucket| {
+            call.host.is_founded(bucket)
+        });
+        (vec![own], spared)
+    };
+    call.session.reads_stale = false;
+    let Some((command, answer)) = FlushAll::start(emptied, spared, call.session.options) else {
+        call.reply.ok();
+        return Ok(CommandPlan::Replied);
+    };
+    Ok(CommandPlan::Barrier(command, answer))
+}
+
+/// The databases that may have keys, by number, but for those of the bucket `own`. A consistent bucket that is not
+/// founded was never used.
+pub fn other_databases(
+    catalog: &Catalog,
+    own: Option<&str>,
+    is_founded: impl Fn(BucketId) -> bool,
+) -> Vec<(u64, Arc<Bucket>)> {
+    let others = catalog.databases().iter().filter(|(_, name)| Some(&***name) != own);
+    let others = others.filter_map(|(number, name)| Some((u64::from(*number), Arc::clone(catalog.named(name)?))));
+    let is_used = |bucket: &Bucket| bucket.mode == Mode::Available || is_founded(bucket.id);
+    others.filter(|(_, bucket)| is_used(bucket)).collect()
+}
+
+/// The connection's bucket and those of all databases, if the client may empty each of them.
+fn all_to_empty(call: &mut Call<'_>) -> Result<Vec<Arc<Bucket>>, Refused> {
     let catalog = Arc::clone(call.host.catalog());
     for name in catalog.databases().values() {
         call.need(Need::Write(name))?;
@@ -196,10 +220,5 @@ pub(crate) fn flushall(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     for bucket in &buckets {
         call.host.audit("flushall", &bucket.name);
     }
-    call.session.reads_stale = false;
-    let Some((command, answer)) = FlushAll::start(buckets, call.session.options) else {
-        call.reply.ok();
-        return Ok(CommandPlan::Replied);
-    };
-    Ok(CommandPlan::Barrier(command, answer))
+    Ok(buckets)
 }

@@ -63,7 +63,7 @@ pub(crate) fn dbsize(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     Ok(CommandPlan::Barrier(command, answer))
 }
 
-/// `FLUSHDB [ASYNC | SYNC]`, `FLUSHALL [ASYNC | SYNC]`
+/// `FLUSHDB [ASYNC | SYNC]`
 pub(crate) fn flush(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     check_flush(&call.args)?;
     let command = Clear {

@@ -13,6 +13,7 @@ use torc_redis::{Job, RedisJob};
 use crate::resp::access;
 use crate::resp::commands::all;
 use crate::resp::commands::call::{Call, CommandPlan};
+use crate::resp::commands::databases::other_databases;
 use crate::resp::consistent::job::{JobPurpose, JobRun};
 use crate::resp::host::Host;
 use crate::resp::session::Session;
@@ -99,10 +100,10 @@ pub(crate) fn queue(
     if spec.has(NO_MULTI) || is_about_tracking || (may_change_user(spec, args) && !access::is_open(host)) {
         return Err(Refused::of("ERR Command not allowed inside a transaction"));
     }
-    if spec.name == "flushall" && host.flushall_empties_all() {
+    if spec.name == "flushall" && flushall_reaches_further(session, host) {
         return Err(Refused::of(
-            "ERR with `redis_flushall = \"all\"` a transaction can't contain FLUSHALL, since it stays in its database; \
-             use FLUSHDB, or send FLUSHALL by itself",
+            "ERR a transaction stays in its database, so it can't contain FLUSHALL here; use FLUSHDB, or send FLUSHALL \
+             by itself",
         ));
     }
     let choice = choice_of(spec, args);
@@ -240,4 +241,10 @@ pub(crate) fn unwatch(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     call.session.watches = Watches::default();
     call.reply.ok();
     Ok(CommandPlan::Replied)
+}
+
+/// True unless FLUSHALL is the same as FLUSHDB, because no other database was ever used.
+fn flushall_reaches_further(session: &Session, host: &dyn Host) -> bool {
+    let own = session.bucket_name(host.catalog());
+    host.flushall_empties_all() || !other_databases(host.catalog(), Some(own), |id| host.is_founded(id)).is_empty()
 }

@@ -114,7 +114,7 @@ impl Connection {
             access::audit(spec, args, self.session.bucket_name(&catalog), host);
         }
         if spec.has(DATA)
-            && !(spec.has(ACROSS) && databases::reaches_beyond_bucket(spec, args, host))
+            && !(spec.has(ACROSS) && databases::reaches_beyond_bucket(spec, args))
             && let Some(bucket) = self.session.consistent_bucket(host.catalog())
         {
             self.show_to_monitors(spec, args, host);

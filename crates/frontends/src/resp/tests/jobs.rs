@@ -225,10 +225,21 @@ fn a_reply_has_the_version_in_which_it_was_asked() {
     assert!(client.ask("INFO keyspace").contains("db1:keys=1,"));
 }
 
+/// FLUSHALL once said OK, and left the keys of the other databases.
 #[test]
-fn flushall_empties_only_the_connections_bucket() {
-    let commands = "SET k a; SELECT 0; FLUSHALL; SET k b; SELECT 1; GET k; FLUSHALL; GET k; SELECT 0; GET k";
-    assert_eq!(pipeline(&mut client(), commands).replace("+OK|", ""), "$1|a|$-1|$1|b|");
+fn flushall_is_refused_while_another_database_has_keys() {
+    for (own, other) in [(0, 1), (1, 0)] {
+        let mut client = client();
+        pipeline(&mut client, &format!("SELECT {other}; SET k a; SELECT {own}; SET k b"));
+        let refusal = pipeline(&mut client, "FLUSHALL");
+        assert!(
+            refusal.contains(&format!("database {other} has keys; send FLUSHDB")),
+            "{refusal}"
+        );
+        assert!(pipeline(&mut client, "MULTI; FLUSHALL; EXEC").contains("-EXECABORT"));
+        let commands = format!("GET k; SELECT {other}; GET k; FLUSHDB; SELECT {own}; FLUSHALL; GET k");
+        assert_eq!(pipeline(&mut client, &commands).replace("+OK|", ""), "$1|b|$1|a|$-1|");
+    }
 }
 
 /// A waiting pop must not be promised all free memory without reserving any.

@@ -22,7 +22,7 @@ fn node_of(tx: &Tx) -> Option<&dyn NodeView> {
 /// True if [`call`] answers the command of this name.
 pub(super) fn takes(tx: &Tx, name: &[u8]) -> bool {
     NODE_COMMANDS.iter().any(|known| name.is(known))
-        || (name.is("flushall") && node_of(tx).is_some_and(NodeView::flushall_empties_all))
+        || (name.is("flushall") && node_of(tx).is_some_and(|node| node.flushall_reaches_further(tx.database())))
 }
 
 pub(super) async fn call(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
@@ -33,8 +33,8 @@ pub(super) async fn call(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
         name if name.is("pubsub") => pubsub(tx, node()?, words).await,
         name if name.is("select") => select(tx, words),
         _ => Err(Error::fixed(
-            "ERR with `redis_flushall = \"all\"` a script can't call FLUSHALL, since it stays in its database; call \
-             FLUSHDB, or send FLUSHALL by itself",
+            "ERR a script stays in its database, so it can't call FLUSHALL here; call FLUSHDB, or send FLUSHALL by \
+             itself",
         )),
     }
 }

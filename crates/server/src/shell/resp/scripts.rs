@@ -4,7 +4,8 @@ use std::cell::OnceCell;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use torc_frontends::resp::info_of_node;
+use torc_core::base::id::GroupId;
+use torc_frontends::resp::{info_of_node, other_databases};
 use torc_host::config::FlushScope;
 use torc_redis::SubscriptionKind;
 use torc_redis::interpreter::{Interpreter, NodeView, Script, Task};
@@ -57,7 +58,11 @@ impl NodeView for SharedState {
         self.clients.channels.subscribers(kind, name)
     }
 
-    fn flushall_empties_all(&self) -> bool {
-        self.config.redis_flushall == FlushScope::All
+    fn flushall_reaches_further(&self, database: Option<i64>) -> bool {
+        let ring = self.ring();
+        let own = database.and_then(|number| ring.catalog().database(number.try_into().ok()?));
+        let is_founded = |bucket| ring.cluster().descriptor(GroupId::of(bucket)).is_some();
+        let others = other_databases(ring.catalog(), own.map(|name| &**name), is_founded);
+        self.config.redis_flushall == FlushScope::All || !others.is_empty()
     }
 }
