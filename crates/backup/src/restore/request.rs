@@ -66,7 +66,7 @@ impl Request {
     }
 }
 
-/// True for the empty bucket that records the hold on an upgrade, which nodes of 0.4.0 back up like any other.
+/// True for the empty bucket that records the hold on an upgrade, which older nodes back up like any other.
 fn is_upgrade_marker(saved: &SavedBucket) -> bool {
     let settings = Bucket::from_saved(&saved.settings.0);
     settings.is_some_and(|(bucket, _)| has_upgrade_marker_form(&saved.name, u64::from(bucket.value_bytes_max)))

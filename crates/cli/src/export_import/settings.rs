@@ -134,7 +134,7 @@ impl Settings {
         Some(shown(&bucket[field]))
     }
 
-    /// True for the empty bucket that records the hold on an upgrade, which nodes of 0.4.0 export like any other.
+    /// True for the empty bucket that records the hold on an upgrade, which older nodes export like any other.
     pub(super) fn is_upgrade_marker(&self, name: &str) -> bool {
         let limit = self.bucket(name).and_then(|bucket| bucket["value_bytes_max"].as_u64());
         limit.is_some_and(|limit| has_upgrade_marker_form(name, limit))

@@ -16,6 +16,8 @@ use crate::model::bucket::Bucket;
 
 /// The name of the bucket that records a hold. It names the release, so that no hold affects a later upgrade.
 pub const UPGRADE_MARKER: &str = "upgrade-hold-0-6";
+/// The marker of the upgrade to 0.5.0, which backups and exports of 0.4.0 may contain.
+const MARKER_OF_0_5: &str = "upgrade-hold-0-5";
 
 /// The marker's `value_bytes_max` while the upgrade is held.
 const HELD: u32 = 1;
@@ -69,7 +71,7 @@ pub fn upgrade_marker(now: Wall) -> Bucket {
 /// backups and exports, and restoring it would set or end a hold.
 #[must_use]
 pub fn has_upgrade_marker_form(name: &str, value_bytes_max: u64) -> bool {
-    name == UPGRADE_MARKER && matches!(u32::try_from(value_bytes_max), Ok(HELD | ENDED))
+    matches!(name, UPGRADE_MARKER | MARKER_OF_0_5) && matches!(u32::try_from(value_bytes_max), Ok(HELD | ENDED))
 }
 
 impl Member {

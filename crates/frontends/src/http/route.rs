@@ -9,7 +9,7 @@ use http::{HeaderMap, Method};
 use torc_core::access::{Permit, Rights};
 use torc_core::base::limits::{BATCH_BYTES_MAX, IMPORT_BYTES_MAX, PARTITION_KEY_BYTES_MAX};
 use torc_core::base::time::Wall;
-use torc_core::cluster::{UPGRADE_MARKER, has_upgrade_marker_form};
+use torc_core::cluster::has_upgrade_marker_form;
 use torc_core::model::bucket::{Bucket, Catalog, Mode};
 use torc_core::model::causality::ClientContext;
 use torc_core::model::command::KeysWant;
@@ -265,7 +265,8 @@ fn dispatch(
         && has_upgrade_marker_form(&bucket.name, bucket.value_bytes_max.into())
     {
         return Err(Problem::bad_request(format!(
-            "the bucket '{UPGRADE_MARKER}' is reserved for the hold on the upgrade; name another bucket"
+            "the bucket '{}' is reserved for the hold on the upgrade; name another bucket",
+            bucket.name
         )));
     }
     if matches!(resource.tail, Tail::Bucket | Tail::BucketAndKey)

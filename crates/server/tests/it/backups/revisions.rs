@@ -155,43 +155,6 @@ fn revisions_rise_at_a_node_that_has_joined_after_a_restore_and_a_drop() {
     revision_above(&cluster, last);
 }
 
-/// Under a hold a member may go back to 0.4.0, which ignores base revisions.
-#[test]
-#[ignore = "takes seconds: cargo xtask ci tests"]
-fn no_base_revision_is_taken_until_the_upgrade_is_final() {
-    let cluster = super::start(1, "partitions = 16\nupgrade_hold = true");
-    cluster.make_bucket("k8s", ETCD);
-    let put = |path| {
-        cluster[0]
-            .http()
-            .send("PUT", path, &[], ETCD.as_bytes())
-            .expect("an answer")
-    };
-    // A load asks about its existing bucket, and would drop it after a 412.
-    for path in ["/v1/buckets/k8s?from=9", "/v1/buckets/copy?from=9"] {
-        assert_has(&put(path).expect(400).text(), "needs release 0.5.0 in force");
-    }
-    run(&cluster, "cluster upgrade finalize");
-    put("/v1/buckets/copy?from=9").expect(201);
-}
-
-#[test]
-#[ignore = "takes seconds: cargo xtask ci tests"]
-fn under_a_hold_no_restored_or_created_bucket_gets_a_base_revision() {
-    let target = Target::new();
-    let cluster = with_ports(target.cluster(1, "upgrade_hold = true"));
-    let put = || Gateway::at(&cluster[0], "k8s").put("k", "v");
-    put();
-    back_up(&cluster);
-    run(&cluster, "bucket drop k8s --yes");
-    run(&cluster, "restore latest --bucket k8s --yes");
-    let restored = put();
-    assert!((1 << 38..1 << 39).contains(&restored), "{restored}");
-    run(&cluster, "bucket drop k8s --yes");
-    run(&cluster, "bucket create k8s --api etcd");
-    assert_eq!(put(), 2);
-}
-
 /// Takes locks in many slots, checks that their tokens are above `last`, and returns the highest.
 #[track_caller]
 fn token_above(cluster: &Cluster, last: u64) -> u64 {

@@ -1,4 +1,4 @@
-//! Three nodes of 0.4.0 that were killed, with an etcd bucket, a merging bucket and trimmed collections. Their data
+//! Clusters of three nodes that were killed, with an etcd bucket, a merging bucket and trimmed collections. Their data
 //! were written in three rounds, of which the backups and the export lack the last.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,6 +15,7 @@ use super::read;
 use crate::etcd::{Gateway, encoded, number};
 use crate::harness::{Cluster, Settings, done, eventually, torc};
 
+const RELEASES: [&str; 2] = ["0.4.0", "0.5.0"];
 const ALL_ROUNDS: &[&str] = &["table", "log", "last"];
 const SAVED_ROUNDS: &[&str] = &["table", "log"];
 
@@ -113,8 +114,8 @@ fn elements(list: &Value) -> impl Iterator<Item = &Value> {
     list.as_array().into_iter().flatten()
 }
 
-fn unpack() -> (TempDir, Expected) {
-    let dir = unpacked("0.4.0", "etcd_and_counters");
+fn unpack(release: &str) -> (TempDir, Expected) {
+    let dir = unpacked(release, "etcd_and_counters");
     let expected: Expected = serde_json::from_str(&read(&dir.path().join("expected.json"))).expect("questions");
     assert!(!expected.asks.is_empty());
     (dir, expected)
@@ -144,7 +145,11 @@ fn new_node(fixture: &TempDir) -> (Cluster, Client) {
 #[ignore = "takes seconds: cargo xtask ci tests"]
 fn the_killed_cluster_opens_whole_and_goes_on() {
     let _ports = claim_ports();
-    let (dir, expected) = unpack();
+    RELEASES.into_iter().for_each(open_and_write_on);
+}
+
+fn open_and_write_on(release: &str) {
+    let (dir, expected) = unpack(release);
     let dev = start_cluster(&dir.path().join("cluster"), &["--etcd"]);
     let mut gateways = [10, 20, 30].map(|offset| gateway_at(BASE_PORT + offset));
     // A read would repair a replica that has lost its record.
@@ -169,7 +174,11 @@ fn the_killed_cluster_opens_whole_and_goes_on() {
 #[test]
 #[ignore = "takes seconds: cargo xtask ci tests"]
 fn its_incremental_backup_restores_into_a_new_cluster() {
-    let (dir, expected) = unpack();
+    RELEASES.into_iter().for_each(restore);
+}
+
+fn restore(release: &str) {
+    let (dir, expected) = unpack(release);
     let (cluster, mut client) = new_node(&dir);
     done(&torc(
         &cluster,
@@ -184,7 +193,11 @@ fn its_incremental_backup_restores_into_a_new_cluster() {
 #[test]
 #[ignore = "takes seconds: cargo xtask ci tests"]
 fn its_export_imports() {
-    let (dir, expected) = unpack();
+    RELEASES.into_iter().for_each(import);
+}
+
+fn import(release: &str) {
+    let (dir, expected) = unpack(release);
     let (cluster, mut client) = new_node(&dir);
     let export = dir.path().join("export");
     done(&torc(&cluster, &["import", "--all", export.to_str().expect("UTF-8")]));

@@ -14,7 +14,7 @@ use super::{read, root};
 use crate::harness::{Cluster, Dev, Http, Resp, Settings, done, eventually, torc, usual_disk};
 
 /// The releases that have one.
-const FIXTURES: [&str; 3] = ["0.2.0", "0.3.0", "0.4.0"];
+const FIXTURES: [&str; 4] = ["0.2.0", "0.3.0", "0.4.0", "0.5.0"];
 /// The nodes of a fixture remember one another's addresses, which lie in this block of ports.
 pub(super) const BASE_PORT: u16 = 25_800;
 

@@ -2,10 +2,9 @@
 //! entries, to which apply markers refer. Its collections have tree nodes in the row form.
 
 use std::path::Path;
-use std::time::Duration;
 
 use super::fixtures::unpack_into;
-use crate::harness::{Cluster, Reply, Resp, Settings, eventually};
+use crate::harness::{Cluster, Reply, Resp, Settings};
 
 const HALVES: [&str; 2] = ["flushed", "logged"];
 const ELEMENTS: usize = 300;
@@ -76,20 +75,4 @@ fn a_directory_of_format_8_opens_whole_and_goes_on() {
     ["flushed", "logged", "new"]
         .iter()
         .for_each(|half| check(&mut cluster[0].database(1), half));
-}
-
-#[test]
-fn under_a_hold_a_new_directory_has_format_7_until_a_consistent_bucket_is_written() {
-    let mut cluster = Cluster::configure(&Settings {
-        nodes: 1,
-        top: "partitions = 4\nupgrade_hold = true",
-        ..Settings::default()
-    });
-    cluster.start_all();
-    let dir = cluster[0].dir.clone();
-    assert_eq!(torc_store::format_of(&dir), Some(7));
-    cluster[0].database(1).insist(&[b"SET", b"key", b"value"]);
-    eventually("the format is raised", Duration::from_secs(30), || {
-        torc_store::format_of(&dir) == Some(8)
-    });
 }

@@ -3,9 +3,9 @@
 
 use std::time::Duration;
 
-use super::fixtures::{pack, unpack_into};
+use super::fixtures::unpack_into;
 use super::format_8::one_node;
-use crate::harness::{Cluster, Reply, Settings, eventually, torc_with};
+use crate::harness::{Cluster, Reply, eventually};
 
 const VALUES: usize = 12;
 
@@ -79,36 +79,18 @@ fn a_directory_of_format_9_opens_whole_and_goes_on() {
 }
 
 #[test]
-#[ignore = "slow: cargo xtask ci slow-tests"]
-fn long_values_keep_their_form_under_a_hold_and_are_converted_after_it() {
-    let mut cluster = Cluster::configure(&Settings {
-        nodes: 1,
-        top: "partitions = 4\nupgrade_hold = true",
-        ..Settings::default()
-    });
-    cluster.start_all();
-    fill(&mut cluster);
+#[ignore = "takes seconds: cargo xtask ci tests"]
+fn the_blob_files_of_format_8_are_converted() {
+    let mut cluster = one_node();
+    unpack_into(cluster.dir.path(), "0.5.0", "held", &[]);
     assert_eq!(torc_store::format_of(&cluster[0].dir), Some(8));
-    assert!(metric(&cluster, "torc_store_unconverted_bytes") > 0.0);
-    assert_eq!(metric(&cluster, "torc_store_values_bytes"), 0.0);
-    let finalized = torc_with(&cluster, 0, &["cluster", "upgrade", "finalize"], b"");
-    assert!(finalized.status.success(), "{finalized:?}");
+    cluster.start_all();
     eventually("all is converted", Duration::from_secs(60), || {
         check(&cluster);
-        metric(&cluster, "torc_store_unconverted_bytes") == 0.0
+        metric(&cluster, "torc_store_unconverted_bytes") == 0.0 && metric(&cluster, "torc_store_values_bytes") > 0.0
     });
     assert_eq!(torc_store::format_of(&cluster[0].dir), Some(9));
     cluster.stop_all();
     cluster.start_all();
     check(&cluster);
-}
-
-#[test]
-#[ignore = "no test: writes the fixture of format 9"]
-fn store_a_directory_of_format_9() {
-    let mut cluster = one_node();
-    cluster.start_all();
-    fill(&mut cluster);
-    cluster.stop_all();
-    pack(cluster.dir.path(), "0.5.0", "node", &["n1"]);
 }

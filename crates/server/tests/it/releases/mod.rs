@@ -7,6 +7,7 @@ mod fixtures;
 mod format_8;
 mod format_9;
 mod lists;
+mod long_values;
 mod merging;
 mod questions;
 mod secured;

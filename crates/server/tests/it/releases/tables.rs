@@ -12,7 +12,7 @@ use super::fixtures::{claim_ports, client_of, start_cluster, unpacked};
 use super::questions::Client;
 use crate::harness::{Cluster, Settings, done, torc};
 
-const RELEASES: [&str; 2] = ["0.3.0", "0.4.0"];
+const RELEASES: [&str; 3] = ["0.3.0", "0.4.0", "0.5.0"];
 const ITEMS: i64 = 60;
 
 fn redis(client: &mut Client, bucket: &str, line: &str) -> Value {

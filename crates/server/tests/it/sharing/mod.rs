@@ -291,17 +291,3 @@ fn a_restore_brings_back_the_quotas_of_tables() {
     run(&cluster, "restore latest --all --replace --yes");
     assert_eq!(cluster[0].json("/v1/buckets/ddb.Orders")["requests_max"], 70);
 }
-
-#[test]
-fn a_held_cluster_takes_no_quota_that_the_previous_release_lacks() {
-    let cluster = Cluster::start(&Settings {
-        nodes: 1,
-        top: "upgrade_hold = true",
-        ..Settings::default()
-    });
-    for (bucket, flag) in [("redis", "--bytes-max"), ("strong", "--requests-max")] {
-        let refusal = err(&torc(&cluster, &["bucket", "set", bucket, flag, "1000"]));
-        assert!(refusal.contains("need release 0.5.0 in force"), "{refusal}");
-    }
-    run(&cluster, "bucket set strong --bytes-max 1000");
-}
