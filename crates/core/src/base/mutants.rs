@@ -595,6 +595,32 @@ torc_txn::planted_bugs! {
     ByCalendar: Run("consistent"),
     /// A new leader sets the group's time by its wall clock.
     CalendarAtTermStart: Run("consistent"),
+    /// The group's time stands still while its members are down.
+    OutageUncounted: Scenario("outages::all_nodes_are_down"),
+    /// After an outage, clients are served before the sweep has deleted what has expired.
+    ServesBeforeSweep: Scenario("outages::all_nodes_are_down"),
+    /// A member that has restarted saves the present date with a time that lacks the outage.
+    SaveForgetsOutage: Scenario("outages::nodes_start_and_stop_without_a_majority"),
+    /// A new leader counts an outage by its own clock alone.
+    OutageByOwnClock: Scenario("outages::one_clock_is_wrong_after_the_outage"),
+    /// A candidate whose clock disagrees with one voter's does not wait for the other's.
+    ThirdClockUnawaited: Scenario("outages::one_clock_is_wrong_after_the_outage"),
+    /// The estimate of a voter counts although it has missed an outage that was not counted.
+    OldTimelineCounts: Scenario("outages::a_voter_misses_an_uncounted_outage"),
+    /// After a step of the wall clock, the date from before it stays on the disk.
+    ClockStepUnsaved: Scenario("outages::all_clocks_step_just_before_the_outage"),
+    /// A sole voter counts an outage by a clock that the other nodes outvote.
+    OutvotedClockCounts: Scenario("outages::the_clock_of_a_sole_voter_is_wrong"),
+    /// An outage is counted by clocks that their time services have not set yet.
+    UnsetClockCounts: Scenario("outages::the_time_services_are_late"),
+    /// The change feed ages in an outage.
+    FeedAgesInOutage: Scenario("outages::the_outage_is_longer_than_the_feed"),
+    /// A stale read shows an expired key until its deletion is logged.
+    StaleReadShowsExpired: Scenario("outages::a_follower_misses_an_expiry"),
+    /// In available buckets, a node judges expiry by its own clock although the others differ.
+    ExpiresByOwnClock: Scenario("outages::a_clock_is_some_seconds_off"),
+    /// In available buckets, a node counts a ttl from its own clock although that is some seconds off.
+    TtlFromOwnClock: Scenario("outages::a_clock_is_some_seconds_off"),
     /// The head of the log calls records stored that follow it.
     MarkerBeforeRecords: Run("consistent"),
     /// Entries are trimmed before their records are stored.

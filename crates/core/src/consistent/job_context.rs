@@ -36,10 +36,16 @@ pub(crate) fn job_context(raft_log: &RaftLog, site: &mut Site) -> Option<JobCont
     let mapped = cluster.slot_group(raft_log.group).copied();
     let mut context = bucket_context(mapped.map_or(raft_log.bucket(), |group| group.bucket), limits, site)?;
     context.revision_min = revision_min;
+    let time = raft_log.time(site.now.time);
     context.time_ms = if active(Mutant::ByCalendar) {
         site.now.wall.0
     } else {
-        raft_log.time_ms(site.now.time)
+        time.ms()
+    };
+    context.outage_ms = if active(Mutant::FeedAgesInOutage) {
+        0
+    } else {
+        time.outage_ms
     };
     if let Some((split, group)) = context.split.as_mut().zip(mapped.filter(|group| group.is_serving)) {
         split.slots = group.slots;
@@ -75,7 +81,7 @@ pub(crate) fn bucket_context(bucket: BucketId, limits: JobLimits, site: &mut Sit
         majority_has_room: true,
         may_wait: false,
         asker: Asker::default(),
-        keeps_expired: false,
+        is_unlogged: false,
         background_records_max: Some(page_at(site.background.transfers.share(), u32::MAX, usize::MAX).0),
         may_split: bucket.id == TABLES_BUCKET_ID,
         split: (bucket.groups > 0).then(|| Split {

@@ -27,7 +27,7 @@ mod snapshot_transfer;
 pub use crate::consistent::budget::Budget;
 pub use crate::consistent::group::status_poll::{NoRescue, Rescue};
 pub use crate::consistent::multi_raft::Groups;
-pub use crate::consistent::multi_raft::stored_logs::{applied_in, can_read};
+pub use crate::consistent::multi_raft::stored_logs::{applied_in, can_read, is_dated};
 pub use crate::consistent::placement::places_of;
 pub use crate::consistent::pubsub::publish;
 pub use crate::consistent::settings::Settings;

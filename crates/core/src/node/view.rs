@@ -25,6 +25,7 @@ use crate::site::LongContext;
 use crate::site::admission::AdmissionView;
 use crate::site::background::Background;
 use crate::site::circuit::CircuitView;
+use crate::site::clocks::TimeService;
 use crate::site::stats::Stats;
 
 /// How long an overlong context is reported, in milliseconds: two walks of tombstone GC, which may shorten it.
@@ -325,10 +326,15 @@ impl Node {
         self.site.peers.clock_skew_ms(self.site.now)
     }
 
-    /// False while this node's clock is too far off its peers': it neither gives writes versions nor lets keys expire.
+    /// False while this node's clock is too far off its peers': it gives writes no versions.
     #[must_use]
     pub fn is_clock_healthy(&self) -> bool {
         self.site.is_clock_healthy()
+    }
+
+    /// Tells the node whether a time service keeps its clock, which matters when it counts an outage.
+    pub fn set_time_service(&mut self, time_service: TimeService) {
+        self.site.time_service = time_service;
     }
 
     /// The peers' wall clock at this node's `Time(0)`, if times to live are counted from it because this node's own

@@ -57,6 +57,63 @@ pub enum GroupMessage {
     Compared(u64, Pulled, Bytes),
     /// The leader of a split bucket's group stops its heartbeats, in this era and at this last entry.
     Quiesce(u64, Position),
+    /// A candidate that has restarted asks a voter for the group's time. Needs
+    /// [`RELEASE_0_6`](crate::base::features::RELEASE_0_6).
+    TimeRequest,
+    /// The reply to `TimeRequest`.
+    TimeReport(TimeReport),
+}
+
+/// The group's time, by which its keys expire: the sum of two parts. Unless `outage_ms` and `timeline` are 0, it needs
+/// [`RELEASE_0_6`](crate::base::features::RELEASE_0_6).
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct GroupTime {
+    /// What members have counted on their monotonic clocks.
+    pub running_ms: u64,
+    /// What leaders have added for outages.
+    pub outage_ms: u64,
+    /// The last term whose leader could not tell how long an outage was. The time may have fallen behind then, so a
+    /// member that has missed that term would overestimate it.
+    pub timeline: u64,
+}
+
+impl GroupTime {
+    /// An upper bound on each part, in milliseconds, which no real group reaches.
+    pub(crate) const MS_MAX: u64 = 1 << 48;
+    /// Set in the encoded `running_ms` if the other fields follow.
+    const HAS_MORE: u64 = 1 << 50;
+
+    #[must_use]
+    pub fn ms(self) -> u64 {
+        self.running_ms + self.outage_ms
+    }
+
+    /// True if release 0.5.0 can't read it.
+    #[must_use]
+    pub fn has_outages(self) -> bool {
+        (self.outage_ms, self.timeline) != (0, 0)
+    }
+}
+
+/// What a voter takes the group's time to be.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct TimeReport {
+    pub member_id: MemberId,
+    /// See [`Header::era`].
+    pub era: u64,
+    /// See [`GroupTime::timeline`].
+    pub timeline: u64,
+    pub estimate: Estimate,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Estimate {
+    /// The group's time in milliseconds, with the outage.
+    Known(u64),
+    /// The voter has saved no date, or its clock is known to be wrong.
+    Unknown,
+    /// The voter's time service has not set the clock yet.
+    Pending,
 }
 
 /// Accompanies every Raft message.
@@ -64,8 +121,7 @@ pub enum GroupMessage {
 pub struct Header {
     /// The era of the group's founding under which the sender keeps its log.
     pub era: u64,
-    /// The group's time.
-    pub time_ms: u64,
+    pub time: GroupTime,
     /// From a leader: a majority of members with all records has the log up to here ([`raft::Raft::held`]).
     pub held: u64,
     /// From a leader: every member has the log up to here.
@@ -98,8 +154,7 @@ pub struct Status {
     pub is_refilling: bool,
     /// Where the log would begin after a snapshot transfer from this node; `None` if it lacks records.
     pub start: Option<Start>,
-    /// The group's time.
-    pub time_ms: u64,
+    pub time: GroupTime,
     /// From a leader: the requester is no longer needed in the group, according to the ring of this epoch.
     pub dismissed_at: Option<u64>,
 }
@@ -167,7 +222,7 @@ impl ConsistentMessage {
         };
         match **message {
             GroupMessage::Raft(..) | GroupMessage::StatusRequest { .. } | GroupMessage::Status(_) => Urgency::Control,
-            GroupMessage::Quiesce(..) => Urgency::Control,
+            GroupMessage::Quiesce(..) | GroupMessage::TimeRequest | GroupMessage::TimeReport(_) => Urgency::Control,
             GroupMessage::Calls(_) | GroupMessage::Answers(_) | GroupMessage::Cancel(_) => Urgency::Client,
             GroupMessage::Pull(_) | GroupMessage::Pulled(..) => Urgency::Background,
             GroupMessage::Compare(..) | GroupMessage::Compared(..) => Urgency::Background,
@@ -179,8 +234,9 @@ structs! {
     CallId { caller lane number }
     Replies { 0 }
     Position { term index }
-    Header { era time_ms held shared is_fit is_full }
-    Status { member_id era term is_leading voters last trimmed is_refilling start time_ms dismissed_at }
+    Header { era time held shared is_fit is_full }
+    Status { member_id era term is_leading voters last trimmed is_refilling start time dismissed_at }
+    TimeReport { member_id era timeline estimate }
     CallRequest { call job left_ms wait_ms waited_ms }
     Pull { era nonce start end at_least }
     Pulled { records end at_most }
@@ -205,8 +261,36 @@ enums! {
         9 Compare { 0 pull 1 digests }
         10 Compared { 0 nonce 1 page 2 bits }
         11 Quiesce { 0 era 1 last }
+        12 TimeRequest {}
+        13 TimeReport { 0 report }
     }
+    Estimate { 1 Known { 0 time_ms } 2 Unknown {} 3 Pending {} }
     Answer { 1 Done { 0 replies } 2 TimedOut { 0 replies } 3 Redirected { 0 redirect } }
+}
+
+impl Packed for GroupTime {
+    fn pack(&self, out: &mut Vec<u8>) {
+        if self.has_outages() {
+            (self.running_ms | Self::HAS_MORE).pack(out);
+            self.outage_ms.pack(out);
+            self.timeline.pack(out);
+        } else {
+            self.running_ms.pack(out);
+        }
+    }
+
+    fn unpack(from: &mut Cursor<'_>) -> Result<Self, Malformed> {
+        let first = u64::unpack(from)?;
+        let mut time = Self {
+            running_ms: (first & !Self::HAS_MORE).min(Self::MS_MAX),
+            ..Self::default()
+        };
+        if first & Self::HAS_MORE != 0 {
+            time.outage_ms = u64::unpack(from)?.min(Self::MS_MAX);
+            time.timeline = u64::unpack(from)?;
+        }
+        Ok(time)
+    }
 }
 
 impl Packed for Job {
@@ -247,6 +331,19 @@ mod tests {
     use crate::base::packed::{from_bytes, to_bytes};
 
     #[test]
+    fn a_time_has_these_bytes_for_ever_and_without_outages_is_a_plain_number() {
+        let mut time = GroupTime {
+            running_ms: 7,
+            ..GroupTime::default()
+        };
+        assert_eq!(to_bytes(1, &time), to_bytes(1, &7_u64));
+        time.outage_ms = 8;
+        time.timeline = 9;
+        assert_eq!(to_bytes(1, &time)[..], *b"\x01\x87\x80\x80\x80\x80\x80\x80\x02\x08\x09");
+        assert_eq!(from_bytes(1, &to_bytes(1, &time)), Some(time));
+    }
+
+    #[test]
     fn messages_come_back_from_their_bytes_and_no_damage_panics() {
         let call = CallId::default();
         let ask = CallRequest {
@@ -273,6 +370,15 @@ mod tests {
             GroupMessage::Compared(7, page.clone(), "bits".into()),
             GroupMessage::Pulled(7, Some(page)),
             GroupMessage::Quiesce(1, Position { term: 2, index: 3 }),
+            GroupMessage::TimeReport(TimeReport {
+                member_id: MemberId {
+                    node: crate::base::id::NodeId(1),
+                    number: 2,
+                },
+                era: 3,
+                timeline: 4,
+                estimate: Estimate::Known(5),
+            }),
         ];
         let of_groups = of_groups.map(|message| ConsistentMessage::Group(GroupId(3), Box::new(message)));
         let report = ConsistentMessage::Quiescent(vec![(GroupId(3), 1, Position { term: 2, index: 3 })]);

@@ -1,10 +1,10 @@
-//! A node's clocks. Its wall clock is unhealthy while it is far from its peers' clocks, and then it neither gives
-//! writes dots or timestamps nor expires keys. Its hybrid clock leaves its highest reading on disk (the *mark*), from
-//! which it resumes after a crash.
+//! A node's clocks. Its wall clock is unhealthy while it is far from its peers' clocks, and then it gives writes no
+//! dots or timestamps. Times to live follow the peers' clocks from a much smaller difference on. Its hybrid clock
+//! leaves its highest reading on disk (the *mark*), from which it resumes after a crash.
 
 use super::Site;
 use crate::base::mutants::{Mutant, active};
-use crate::base::time::{Hlc, Now, Wall};
+use crate::base::time::{Hlc, Now, Time, Wall};
 use crate::model::bucket::StorageClass;
 use crate::model::storage::{DiskSpace, Meta, StoreOp};
 use crate::protocol::effect::Notice;
@@ -15,6 +15,27 @@ const CLOCK_JUMP_MS: i64 = 500;
 /// The stored mark of a node that commits nothing lags its hybrid clock by at most this many milliseconds. Nodes follow
 /// a reading that is up to 60 s ahead of the majority's, so after a restart the highest mark is still followed.
 const MARK_LAG_MS_MAX: u64 = 10_000;
+
+/// What the machine says of the service that keeps its clock.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum TimeService {
+    /// It can't tell, as in a container.
+    #[default]
+    Absent,
+    /// No service has set the clock, or the machine has not answered yet.
+    Unsynchronized,
+    Synchronized,
+}
+
+/// What the other nodes' clocks say of this one's.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum ClockVerdict {
+    /// A majority of the clocks that were heard agrees with it, or the cluster is too small to outvote it.
+    Accepted,
+    Outvoted,
+    /// No majority agrees on any time so far.
+    Open,
+}
 
 impl Site {
     /// Sets the current time; call this before handling each input. If the wall clock has jumped, its health is judged
@@ -42,8 +63,7 @@ impl Site {
         (self.jumped_at).is_some_and(|at| self.now.time < at.plus_ms(2 * STEADY_MS))
     }
 
-    /// Compares the clock with those of the peers; a node with an unhealthy one gives writes no versions and lets
-    /// nothing expire.
+    /// Compares the clock with those of the peers; a node with an unhealthy one gives writes no versions.
     pub(crate) fn judge_clock(&mut self) {
         self.peers.choose_judges(self.now);
         let judges = self.peers.skews_of_judges(self.now);
@@ -55,7 +75,15 @@ impl Site {
         self.clock_error_ms = judges.error_ms();
         let all = self.peers.skews_of_all(self.now);
         self.clock_agrees_with_all = all.is_healthy();
-        self.cluster_clock_error_ms = all.error_ms();
+        self.expiry_error_ms = judges.expiry_error_ms();
+        // A slow link to another data centre looks like a small difference of clocks, so only a large one counts.
+        self.cluster_clock_error_ms = all.large_error_ms().unwrap_or_else(|| judges.small_error_ms());
+        self.clock_verdict = match all.has_majority_near() {
+            Some(true) => ClockVerdict::Accepted,
+            Some(false) => ClockVerdict::Outvoted,
+            None if self.routing.members().len() < 3 => ClockVerdict::Accepted,
+            None => ClockVerdict::Open,
+        };
         let reached = self.peers.majority_hlc(self.clock.reported());
         self.clock.follow_majority(self.now.wall, reached);
     }
@@ -98,23 +126,38 @@ impl Site {
         !self.peers.may_clock_be_outvoted(self.now) || active(Mutant::DisputedClockDatesRequests)
     }
 
-    /// The time by which expiry is judged: nothing expires while this node's clock is unhealthy.
+    /// The time by which expiry is judged: this node's clock, or its peers' if they differ from it.
     #[must_use]
     pub(crate) fn expiry_wall(&self) -> Wall {
-        if self.clock_healthy { self.now.wall } else { Wall(0) }
+        // If all clocks have stepped back, the estimates of the peers' clocks are too late for a moment.
+        let is_in_doubt = self.expiry_error_ms < 0 && self.has_just_jumped();
+        if is_in_doubt || active(Mutant::ExpiresByOwnClock) {
+            return self.now.wall;
+        }
+        Wall(self.now.wall.0.saturating_add_signed(-self.expiry_error_ms))
     }
 
-    /// The time from which times to live are counted: this node's clock, or its peers' if they are far from it.
+    #[must_use]
+    pub(crate) fn clock_verdict(&self) -> ClockVerdict {
+        self.clock_verdict
+    }
+
+    #[must_use]
+    pub(crate) fn clock_jumped_at(&self) -> Option<Time> {
+        self.jumped_at
+    }
+
+    /// The time from which times to live are counted: this node's clock, or its peers' if they differ from it.
     #[must_use]
     pub fn agreed_wall(&self) -> Wall {
         Wall(self.now.wall.0.saturating_add_signed(-self.clock_error_ms))
     }
 
-    /// As [`Self::expiry_wall`], for what is removed for good: the other data centres must agree with the clock too.
+    /// The time by which expired records are removed for good. None are unless all data centres agree with the clock.
     #[must_use]
     pub(crate) fn collection_wall(&self) -> Wall {
-        if self.clock_agrees_with_all {
-            self.expiry_wall()
+        if self.clock_healthy && self.clock_agrees_with_all {
+            self.now.wall
         } else {
             Wall(0)
         }

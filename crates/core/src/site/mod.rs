@@ -15,7 +15,7 @@ pub(crate) mod census;
 pub(crate) mod change;
 pub mod circuit;
 mod clock_offset;
-mod clocks;
+pub mod clocks;
 mod collected;
 pub(crate) mod damage;
 pub(crate) mod deaths;
@@ -226,6 +226,9 @@ pub struct Site {
     pub is_unsettled: bool,
     clock_healthy: bool,
     clock_error_ms: i64,
+    expiry_error_ms: i64,
+    clock_verdict: clocks::ClockVerdict,
+    pub(crate) time_service: clocks::TimeService,
     clock_agrees_with_all: bool,
     cluster_clock_error_ms: i64,
     /// When the wall clock last jumped.
@@ -309,6 +312,9 @@ impl Site {
             is_unsettled: false,
             clock_healthy: true,
             clock_error_ms: 0,
+            expiry_error_ms: 0,
+            clock_verdict: clocks::ClockVerdict::Open,
+            time_service: clocks::TimeService::Absent,
             clock_agrees_with_all: true,
             cluster_clock_error_ms: 0,
             jumped_at: None,

@@ -59,7 +59,8 @@ pub(super) async fn sweep(bucket: &Bucket) -> SweepResult {
     }
     let swept = u64::from(records_max - slice.records_left);
     let lag_ms = schedule.borrow_mut().lag_ms(&context);
-    match lag_ms {
+    // Until the search has ended, any item may be due.
+    match lag_ms.or(is_searching.then_some(0)) {
         Some(lag_ms) => bucket.tx.record_left_due(TimeIndex::OfLanguage, swept, lag_ms),
         None => bucket.tx.record_swept(TimeIndex::OfLanguage, swept, None),
     }

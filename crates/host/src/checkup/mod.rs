@@ -11,6 +11,7 @@ pub mod next_start;
 use std::net::TcpListener;
 use std::process::{Command, Stdio};
 
+use torc_core::site::clocks::TimeService;
 use torc_frontends::findings::table;
 use torc_frontends::http::api::Finding;
 
@@ -50,14 +51,23 @@ pub fn before_start(config: &Config) -> Vec<Finding> {
     taken.chain(directory::check_space(config)).collect()
 }
 
-/// A finding if systemd knows that nothing synchronizes the clock. Without systemd, the clock is the host's matter.
-pub fn check_time_service() -> Option<Finding> {
+/// Asks systemd whether the clock is synchronized. Without systemd, the clock is the host's matter.
+pub fn time_service() -> TimeService {
     let mut ask = Command::new("timedatectl");
     let said = ask
         .args(["show", "--property=NTPSynchronized", "--value"])
         .stdin(Stdio::null())
         .output();
-    let is_adrift = said.ok()?.stdout.trim_ascii() == b"no";
+    match said.as_ref().map(|said| said.stdout.trim_ascii()) {
+        Ok(b"yes") => TimeService::Synchronized,
+        Ok(b"no") => TimeService::Unsynchronized,
+        _ => TimeService::Absent,
+    }
+}
+
+/// A finding if systemd knows that nothing synchronizes the clock.
+pub fn check_time_service() -> Option<Finding> {
+    let is_adrift = time_service() == TimeService::Unsynchronized;
     is_adrift.then(|| table::CLOCK_UNSYNCHRONIZED.found("timedatectl says that the clock is not synchronized"))
 }
 

@@ -38,7 +38,7 @@ struct Swept(RefCell<Name>);
 const SKEWED_CLOCK_RETRY_MS: u64 = 10_000;
 
 /// The clock by which the fields of one hash expire. A *steady calendar* is a group's clock shifted to read as a date:
-/// it ignores steps of the wall clock, and stands still while all members are down.
+/// it ignores steps of the wall clock.
 #[derive(Clone, Copy, PartialEq)]
 struct Clock {
     now_ms: u64,

@@ -68,18 +68,18 @@ fn check(node: &Node, value: &str) {
     assert_eq!(Gateway::at(node, "k8s").pairs(0), format!("etcd={value}"));
 }
 
-fn http_answer(ask: impl Fn() -> Answer) -> Answer {
+pub fn http_answer(ask: impl Fn() -> Answer) -> Answer {
     first_answer(ask, |answer| answer.status >= 500)
 }
 
-fn redis_reply(node: &Node, command: &str) -> Reply {
+pub fn redis_reply(node: &Node, command: &str) -> Reply {
     first_answer(
         || node.database(1).call(command),
         |reply| matches!(reply, Reply::Error(_)),
     )
 }
 
-fn memcached_reply(node: &Node, command: &str) -> String {
+pub fn memcached_reply(node: &Node, command: &str) -> String {
     first_answer(
         || talk(node, command).expect("the port is open"),
         |reply| reply.starts_with("SERVER_ERROR"),

@@ -48,6 +48,7 @@ mod merging;
 mod monitoring;
 mod new_clusters;
 mod no_space;
+mod outages;
 mod outlines;
 mod overload;
 mod owners;

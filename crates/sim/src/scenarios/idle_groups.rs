@@ -35,12 +35,13 @@ fn cut_off(fixture: &mut Fixture, hosts: &[usize]) {
     }
 }
 
-/// All nodes lose power for 30 s. The idle time before that must count towards a key's ttl: the ttl may be extended by
-/// the outage, and by at most 10 s more.
+/// All nodes lose power for 30 s, and start with clocks that are behind. The idle time before that must count towards
+/// a key's ttl: the ttl may be extended by the outage, and by at most 10 s more.
 pub(crate) fn all_nodes_of_an_idle_group_crash(seed: u64) {
     let (mut fixture, ..) = idle(seed, 3);
     fixture.pass_ms(42_000);
     (0..NODES).for_each(|host| fixture.world.kill(host, Death::Machine, 30_000_000));
+    (0..NODES).for_each(|host| fixture.world.hosts[host].clock.offset_ms -= 60_000);
     fixture.pass_ms(30_000);
     fixture.until(|fixture| !fixture.leaders().is_empty());
     fixture.pass_ms(2_000);

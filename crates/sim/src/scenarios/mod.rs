@@ -29,6 +29,7 @@ mod members;
 mod neighbours;
 mod old_disks;
 mod orders;
+mod outages;
 mod outlines;
 mod paced_groups;
 mod pacing;
@@ -190,6 +191,17 @@ const SCENARIOS: &[(&str, Scenario)] = named![
     orders::only_a_repeat_gets_a_verdict,
     orders::the_first_proposal_is_lost,
     orders::the_verdict_is_lost,
+    outages::a_clock_is_some_seconds_off,
+    outages::a_follower_misses_an_expiry,
+    outages::a_voter_misses_an_uncounted_outage,
+    outages::all_clocks_step_just_before_the_outage,
+    outages::all_nodes_are_down,
+    outages::nodes_start_and_stop_without_a_majority,
+    outages::one_clock_is_wrong_after_the_outage,
+    outages::the_clock_of_a_sole_voter_is_wrong,
+    outages::the_outage_interrupts_a_split,
+    outages::the_outage_is_longer_than_the_feed,
+    outages::the_time_services_are_late,
     outlines::a_new_leader_tells_the_ttl_and_then_the_value,
     outlines::a_strict_read_writes_back,
     outlines::one_replica_has_missed_a_delete,

@@ -4,13 +4,14 @@
 
 use torc_core::base::features;
 use torc_core::cluster::Cluster;
+use torc_core::consistent;
 use torc_core::model::command::Command;
 use torc_core::model::keyspace::Update;
 use torc_core::model::read::ReadWant;
 use torc_core::model::storage::StoreOp;
 use torc_core::model::summary::Detail;
 use torc_core::protocol::client_registry::RegistryMessage;
-use torc_core::protocol::consistent::ConsistentMessage;
+use torc_core::protocol::consistent::{ConsistentMessage, GroupMessage};
 use torc_core::protocol::message::Message;
 use torc_core::protocol::tombstone_gc::GcMessage;
 
@@ -39,6 +40,11 @@ impl World {
         assert!(
             !may_refer || self.may_use(host, features::APPLY_MARKERS),
             "host {host} lets its store write what release 0.3.0 can't read"
+        );
+        let is_dated = matches!(op, StoreOp::ChangeLog(change) if consistent::is_dated(change));
+        assert!(
+            !is_dated || self.may_use(host, features::RELEASE_0_6),
+            "host {host} saves a log's head that release 0.5.0 can't read"
         );
     }
 
@@ -73,9 +79,20 @@ fn needed_feature(message: &Message) -> Option<u64> {
         Message::Forward(forward) if let Command::Update(key) = &forward.command => {
             matches!(key.update, Update::Chain(_) | Update::Program(_)).then_some(features::RELEASE_0_5)
         }
+        Message::Consistent(ConsistentMessage::Group(_, message)) if tells_of_outages(message) => {
+            Some(features::RELEASE_0_6)
+        }
         Message::ReadBatch(_) => Some(features::READ_BATCHES),
         Message::WriteBatch(_) => Some(features::WRITE_BATCHES),
         Message::Consistent(ConsistentMessage::Lagging) => Some(features::SPLIT_RECOVERY),
         _ => None,
+    }
+}
+
+fn tells_of_outages(message: &GroupMessage) -> bool {
+    match message {
+        GroupMessage::Raft(header, _) => header.time.has_outages(),
+        GroupMessage::Status(status) => status.time.has_outages(),
+        other => matches!(other, GroupMessage::TimeRequest | GroupMessage::TimeReport(_)),
     }
 }

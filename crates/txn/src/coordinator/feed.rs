@@ -125,12 +125,13 @@ async fn mark(coordinator: &mut Coordinator, kept_ms: u64) -> Attempt {
     let root = locks.root(0);
     let wall_ms = locks.wall_ms;
     let lowest = locks.grants.iter().map(|granted| granted.grant.revision).min();
+    let running_ms = locks.grants.iter().map(|granted| granted.grant.running_ms()).max();
     let mark = BackupPoint {
         revision: match lowest {
             Some(lowest) if active(Mutant::MarkWithoutLocks) => lowest,
             _ => root.revision,
         },
-        time_ms: locks.time_ms(),
+        time_ms: running_ms.unwrap_or(0),
         wall_ms,
         root: root.encode(),
     };
@@ -138,7 +139,7 @@ async fn mark(coordinator: &mut Coordinator, kept_ms: u64) -> Attempt {
         mark.encode(out);
         for GroupGrant { grant, .. } in &locks.grants {
             put_number(out, grant.slots.bounds().first.into());
-            put_number(out, grant.time_ms);
+            put_number(out, grant.running_ms());
         }
     })
 }

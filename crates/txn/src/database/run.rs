@@ -84,6 +84,7 @@ pub(crate) async fn open(tx: &Tx) -> Result<()> {
     state.follow_map();
     state.root.revision = state.root.revision.max(state.revision_min());
     state.context.time_ms = state.root.restored.shifted_ms(state.context.time_ms);
+    state.root.outages.own_ms = state.context.outage_ms;
     state.write_set.feed_buffer.is_on = state.root.feed.is_on();
     state.write_set.feed_buffer.revision = state.root.revision;
     state.stored_root = Some(state.root);

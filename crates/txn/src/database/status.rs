@@ -7,7 +7,7 @@ use crate::model::names;
 use crate::model::size_limit::Stored;
 use crate::model::slots::SlotRange;
 use crate::model::sweep::SweepFailure;
-use crate::state::background::backlog::{BEHIND_MS_MIN, CREDIT_MIN, SweepBacklog};
+use crate::state::background::backlog::{BEHIND_MS_MIN, CREDIT_MIN, SweepBacklog, TimeIndex};
 use crate::state::group::Group;
 
 /// See [`Database::contents`].
@@ -75,6 +75,12 @@ impl Database {
     pub fn is_sweep_owed(&self) -> bool {
         let credit = self.tx.state().backlog.credit;
         credit >= CREDIT_MIN && self.sweep_backlog().records > 0
+    }
+
+    /// True if the last step of the sweep has left expired keys, fields or items to delete.
+    pub fn has_expired_left(&self) -> bool {
+        let indexes = self.tx.state().backlog.indexes;
+        indexes[TimeIndex::Keys as usize].is_some() || indexes[TimeIndex::OfLanguage as usize].is_some()
     }
 
     /// By how many milliseconds the running job may take longer than usual.

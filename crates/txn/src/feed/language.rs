@@ -64,11 +64,12 @@ impl Language for FeedLanguage {
 async fn mark(tx: &Tx, kept_ms: u64) -> std::result::Result<BackupPoint, Refusal> {
     let context = tx.context();
     tx.keep_feed(kept_ms, tx.last_revision()).await?;
+    let time_ms = tx.state().running_ms();
     let root = &mut tx.state().root;
     let is_dated = context.may_split && root.feed.is_on();
     Ok(BackupPoint {
         revision: root.revision,
-        time_ms: context.time_ms,
+        time_ms,
         wall_ms: if is_dated {
             root.feed.date(&context)
         } else {
@@ -146,7 +147,8 @@ fn finish(state: &mut State, stage: u64, mark: &BackupPoint, revision: u64) -> s
     }
     let revision = root.revision.max(revision).saturating_add(RESTORE_STEP);
     // Ttls have kept running since the backup, so the time advances by the wall-clock time that has passed.
-    let time_ms = (mark.time_ms).saturating_add(state.context.wall_ms.saturating_sub(mark.wall_ms));
+    let mark_ms = mark.time_ms.saturating_add(root.outages.total_ms());
+    let time_ms = mark_ms.saturating_add(state.context.wall_ms.saturating_sub(mark.wall_ms));
     if revision.max(time_ms) >> 62 != 0 {
         return Err(Refusal::Malformed);
     }
@@ -159,6 +161,7 @@ fn finish(state: &mut State, stage: u64, mark: &BackupPoint, revision: u64) -> s
         revision: revision + state.context.revision_min,
         bytes: None,
         feed: state.root.feed,
+        outages: state.root.outages,
         restored,
         ..root
     });

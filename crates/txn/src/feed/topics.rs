@@ -4,7 +4,6 @@
 
 use bytes::Bytes;
 
-use crate::model::context::JobContext;
 use crate::model::error::{Error, Result};
 use crate::model::feed::records::{PAGE_BYTES, Position, Record, Records, Topic, TopicState, header};
 use crate::model::limits::PAGE_RECORDS_MAX;
@@ -39,7 +38,7 @@ impl Tx {
             self.open_topic(Topic::BUCKET, revision).await?;
         }
         // A reader that asks for a short retention must not shorten another reader's.
-        let until_ms = self.context().time_ms.saturating_add(kept_ms);
+        let until_ms = self.state().running_ms().saturating_add(kept_ms);
         let feed = &mut self.state().root.feed;
         if until_ms >= feed.until_ms {
             feed.kept_ms = kept_ms;
@@ -82,7 +81,7 @@ impl Tx {
         if self.state().scope.held_locks().is_some() {
             self.delete(names::topic_change(None, 0, topic.0));
         } else if let Some(old) = self.topic(topic).await? {
-            let closed_ms = old.closed_ms.or(Some(self.context().time_ms));
+            let closed_ms = old.closed_ms.or(Some(self.state().running_ms()));
             self.put(topic.name(), TopicState { closed_ms, ..old }.encode());
         }
         Ok(())
@@ -95,14 +94,13 @@ impl Tx {
         if is_in_group && self.topic(topic).await == Ok(None) {
             self.open_topic(topic, topic.0).await.expect("it has no record");
         }
-        let JobContext { time_ms, wall_ms, .. } = self.context();
         let state = &mut *self.state();
         state.root.revision += 1;
         if state.scope.held_locks().is_some() {
             let name = names::topic_change(Some(slot), state.root.revision, topic.0);
             return state.write(name, Some(Bytes::copy_from_slice(payload)));
         }
-        let mut record = header(time_ms, wall_ms);
+        let mut record = header(state.running_ms(), state.context.wall_ms);
         record.extend_from_slice(payload);
         let name = topic.name_at(Position::after(state.root.revision - 1));
         state.write_set.write(name, Some(record.into()));

@@ -22,7 +22,7 @@ const REST_MS_MAX: u64 = 60_000;
 
 /// Trims one topic.
 pub(crate) async fn trim(tx: &Tx) -> SweepResult {
-    let now_ms = tx.context().time_ms;
+    let now_ms = tx.state().running_ms();
     let feed = tx.state().root.feed;
     let FeedTrimCursor {
         topic: from,
@@ -61,13 +61,14 @@ pub(crate) async fn trim(tx: &Tx) -> SweepResult {
 
 async fn trim_topic(tx: &Tx, topic: Topic, stored: Option<TopicState>) -> SweepResult {
     let context = tx.context();
+    let now_ms = tx.state().running_ms();
     let feed = tx.state().root.feed;
     // If the topic's record is damaged, any change so far may be missing, so the floor is the last revision.
     let mut state = stored.unwrap_or_else(|| TopicState {
         floor: tx.last_revision(),
         ..TopicState::default()
     });
-    if topic == Topic::BUCKET && state.closed_ms.is_none() && feed.until_ms < context.time_ms {
+    if topic == Topic::BUCKET && state.closed_ms.is_none() && feed.until_ms < now_ms {
         // While the feed is off, the sweep's deletions take no revision. Taking one here puts the floor above every
         // earlier mark (the point in history that a backup has reached), so that a backup can't miss them.
         let root = &mut tx.state().root;
@@ -75,14 +76,14 @@ async fn trim_topic(tx: &Tx, topic: Topic, stored: Option<TopicState>) -> SweepR
         root.feed.kept_ms = 0;
         root.feed.until_ms = 0;
         state.floor = root.revision;
-        state.closed_ms = Some(context.time_ms);
+        state.closed_ms = Some(now_ms);
     }
     let kept_ms = if topic == Topic::BUCKET {
         feed.kept_ms
     } else {
         TOPIC_KEPT_MS
     };
-    let is_young = |record: &Record| record.time_ms.saturating_add(kept_ms) >= context.time_ms;
+    let is_young = |record: &Record| record.time_ms.saturating_add(kept_ms) >= now_ms;
     let mut range = topic.from(Position::after(state.swept.saturating_sub(1)), 1);
     let mut is_empty = false;
     let mut is_more = true;
@@ -106,7 +107,7 @@ async fn trim_topic(tx: &Tx, topic: Topic, stored: Option<TopicState>) -> SweepR
             }
             state.swept = revision;
             swept += 1;
-            lag_ms = due_ms.map_or(lag_ms, |due_ms| context.time_ms.saturating_sub(due_ms));
+            lag_ms = due_ms.map_or(lag_ms, |due_ms| now_ms.saturating_sub(due_ms));
             if !active(Mutant::FeedFloorStays) {
                 state.floor = state.floor.max(revision);
             }
@@ -125,7 +126,7 @@ async fn trim_topic(tx: &Tx, topic: Topic, stored: Option<TopicState>) -> SweepR
         range.advance(page.next);
         range.records_max = PAGE_RECORDS_MAX;
     }
-    let has_ended = (state.closed_ms).is_some_and(|closed_ms| closed_ms.saturating_add(kept_ms) < context.time_ms);
+    let has_ended = (state.closed_ms).is_some_and(|closed_ms| closed_ms.saturating_add(kept_ms) < now_ms);
     let is_gone = is_empty && has_ended && stub.is_none();
     if let Some((name, record)) = stub.filter(|(_, record)| !record.payload.is_empty()) {
         tx.put(name, header(record.time_ms, context.wall_ms).into());

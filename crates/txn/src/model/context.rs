@@ -9,6 +9,8 @@ use crate::model::slots::SlotRange;
 pub struct JobContext {
     /// The group's time, rounded down. Keys expire by it. It may step back a little between leaders.
     pub time_ms: u64,
+    /// The part of `time_ms` for which the group has been down. Feeds don't age by it.
+    pub outage_ms: u64,
     /// The leader's wall clock, for the times that clients give or see.
     pub wall_ms: u64,
     /// The leader's clock is far from its peers'. `wall_ms` may then be late, so nothing may be deleted by it.
@@ -52,8 +54,9 @@ pub struct JobContext {
     pub has_release_0_6: bool,
     /// The job may wait for an element or a lock. False once its time to wait is over.
     pub may_wait: bool,
-    /// Expired keys are not deleted. This is set for stale reads, which can't log a deletion.
-    pub keeps_expired: bool,
+    /// What the job writes is not logged. It is a stale read, which the leader repeats if it writes, as by deleting an
+    /// expired key. Or it has only [passing locks](crate::Tx::is_passing).
+    pub is_unlogged: bool,
     /// The most records that a job of background work should read, because clients wait meanwhile. It counts records
     /// of up to 1 KiB. `None` is no limit.
     pub background_records_max: Option<u32>,

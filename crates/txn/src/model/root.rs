@@ -9,7 +9,7 @@ use crate::model::context::JobContext;
 use crate::model::names;
 use crate::model::slots::{SLOTS, slot_of};
 
-const VERSION: u8 = 4;
+const VERSION: u8 = 5;
 /// Each flush begins a new *generation*, a prefix of the keys' records. This many are used in rotation. The expiry
 /// sweep empties one before it is used again.
 pub(crate) const GENERATIONS: u64 = 0xfe00;
@@ -40,6 +40,8 @@ pub(crate) struct Root {
     /// In a split bucket: added to the group's time, modulo 2^64, it gives the [steady date](crate::SteadyDate). It is
     /// stored in version 4, after the date of the feed.
     pub calendar_shift_ms: Option<u64>,
+    /// It is stored in version 5, followed by a flag that says whether `calendar_shift_ms` is there.
+    pub outages: Outages,
     /// Heads are ordered by their slots. This field is not stored.
     pub is_split: bool,
 }
@@ -50,11 +52,27 @@ pub(crate) struct Feed {
     pub topics: u64,
     /// How long the bucket's topic keeps its records; 0 while it is off.
     pub kept_ms: u64,
-    /// The sweep turns the bucket's topic off after this time of the group.
+    /// The sweep turns the bucket's topic off after this running time.
     pub until_ms: u64,
     /// In a bucket that is split, or may be: no later record has an earlier wall-clock time. It is stored in version 3,
     /// after `restored`.
     pub wall_ms: u64,
+}
+
+/// For how long the bucket has been down. The group's time less this is its *running time*, by which feeds age.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Outages {
+    /// A copy of [`JobContext::outage_ms`], for those who get the root: a restore, and the child of a split.
+    pub own_ms: u64,
+    /// Added to `own_ms`, as a signed number, so that the child of a split continues its parent's running time.
+    pub shift_ms: u64,
+}
+
+impl Outages {
+    #[inline]
+    pub(crate) fn total_ms(self) -> u64 {
+        self.own_ms.saturating_add_signed(self.shift_ms.cast_signed())
+    }
 }
 
 /// The state of a restore. Its stage is 0 in a bucket that does not come from a backup.
@@ -140,6 +158,7 @@ impl Root {
         let feed = self.feed;
         let restored = self.restored;
         let version = match self.calendar_shift_ms {
+            _ if self.outages != Outages::default() => 5,
             Some(_) => 4,
             None => 1 + u8::from((feed, restored) != Default::default()) + u8::from(feed.wall_ms > 0),
         };
@@ -153,6 +172,10 @@ impl Root {
         }
         if version > 2 {
             put(&[feed.wall_ms]);
+        }
+        if version > 4 {
+            let has_calendar = self.calendar_shift_ms.is_some();
+            put(&[self.outages.own_ms, self.outages.shift_ms, has_calendar.into()]);
         }
         put(self.calendar_shift_ms.as_slice());
         if self.expiry_held_until_ms > 0 || self.bytes.is_some() {
@@ -191,7 +214,13 @@ impl Root {
         if version > 2 {
             root.feed.wall_ms = reader.number()?;
         }
-        if version > 3 {
+        if version > 4 {
+            root.outages = Outages {
+                own_ms: reader.counter()?,
+                shift_ms: reader.number()?,
+            };
+        }
+        if version == 4 || (version > 4 && reader.number()? != 0) {
             root.calendar_shift_ms = Some(reader.number()?);
         }
         if !reader.is_empty() {
@@ -221,6 +250,21 @@ mod tests {
             [4, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 7, 0, 9][..]
         );
         assert_eq!(Root::decode(&root.encode()), Some(root));
+    }
+
+    #[test]
+    fn a_root_with_outages_has_these_bytes_for_ever() {
+        let mut root = Root {
+            salt: 1,
+            outages: Outages { own_ms: 5, shift_ms: 6 },
+            ..Root::default()
+        };
+        let front = [5, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 5, 6];
+        for (calendar_shift_ms, rest) in [(None, &[0][..]), (Some(7), &[1, 7])] {
+            root.calendar_shift_ms = calendar_shift_ms;
+            assert_eq!(root.encode(), [&front, rest].concat());
+            assert_eq!(Root::decode(&root.encode()), Some(root));
+        }
     }
 
     /// The time wrapped around to 2^64 here, at which every key with a ttl had expired.

@@ -171,7 +171,7 @@ async fn store(tx: &Tx, Checkpoint { since, start }: Checkpoint) {
     if find(tx, since).await.start >= start {
         return;
     }
-    let time_ms = tx.context().time_ms;
+    let time_ms = tx.state().running_ms();
     let memo = tx.memo::<CheckpointState>();
     let kept_ms = tx.state().root.feed.kept_ms.max(KEPT_MS_MIN);
     let mut walk = Walk::new(name_of(memo.oldest.get()), name_of(since), DELETED_MAX + 1);

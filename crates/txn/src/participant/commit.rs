@@ -77,6 +77,7 @@ pub(crate) async fn lock(tx: &Tx, wanted: LockRequest, reads: Reads) -> Reply {
         revision_min: state.revision_min(),
         deleted: deletions.any,
         time_ms: state.context.time_ms,
+        outage_ms: state.root.outages.total_ms(),
         flushes: state.root.flushes,
         flushes_swept: state.root.flushes_swept,
         expiry_held_until_ms: state.root.expiry_held_until_ms,

@@ -26,7 +26,7 @@ pub(crate) async fn open(tx: &Tx) -> Result<()> {
         ..Group::default()
     };
     // Stale reads ignore slot locks, so the locks of prepared transactions need not be restored for them.
-    if !tx.context().keeps_expired {
+    if !tx.context().is_unlogged {
         group.prepared_txns = PreparedTransactions::read(tx, &mut group.locks).await?;
     }
     let state = &mut *tx.state();

@@ -18,7 +18,7 @@ use crate::model::feed::records::{PAGE_BYTES, Topic};
 use crate::model::limits::PAGE_RECORDS_MAX;
 use crate::model::names::{self, Name, Owner};
 use crate::model::page::Write;
-use crate::model::root::{Feed, Restored, Root};
+use crate::model::root::{Feed, Outages, Restored, Root};
 use crate::model::slots::SlotRange;
 use crate::model::transfer::{is_copied, length_of, skip_to, slotted_from};
 use crate::mutants::{Mutant, active};
@@ -277,7 +277,8 @@ pub(crate) async fn hand(tx: &Tx, held: LockHandle, attempt: u64, pieces: u64, k
 /// The reply after a handover. A child of an *unaligned* parent (rescued, and not yet reconciled with the other groups)
 /// is unaligned too: it lacks the flushes and shared records that the parent has lost. Nobody can lock all slots until
 /// the child has its own, so the parent is not reconciled meanwhile.
-fn handed(state: &State, handover: SplitHandover) -> Reply {
+fn handed(state: &State, mut handover: SplitHandover) -> Reply {
+    handover.inheritance.count(state.root.outages);
     if state.awaits_reconciling() {
         Reply::HandedUnaligned(handover)
     } else {
@@ -384,6 +385,10 @@ pub(crate) async fn inherit(tx: &Tx, inheritance: &Inheritance, fork: Option<For
         flushes_swept: parent.flushes,
         expiry_held_until_ms: parent.expiry_held_until_ms,
         calendar_shift_ms: parent.calendar_shift_ms,
+        outages: Outages {
+            shift_ms: parent.outages.total_ms().wrapping_sub(state.root.outages.own_ms),
+            ..state.root.outages
+        },
         feed: Feed {
             topics: state.root.feed.topics,
             ..parent.feed

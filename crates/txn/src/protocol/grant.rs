@@ -46,6 +46,9 @@ pub(crate) struct Grant {
     pub heads: Vec<Write>,
     #[serde(skip)]
     pub appendix: Appendix,
+    /// The part of `time_ms` for which the group has been down. It is encoded after the appendix, unless it is 0.
+    #[serde(skip)]
+    pub outage_ms: u64,
 }
 
 /// The fields of a grant that release 0.3.0 lacks. They are encoded after the reply, and left out if all are empty.
@@ -76,6 +79,11 @@ impl Grant {
     pub(crate) fn is_valid(&self) -> bool {
         let numbers = [self.revision, self.time_ms, self.flushes, self.flushes_swept];
         numbers.iter().all(|number| *number < NUMBER_MAX) && self.statistics.keys < 1 << 48
+    }
+
+    /// The group's time without its outages, as its feed records have it.
+    pub(crate) fn running_ms(&self) -> u64 {
+        self.time_ms.saturating_sub(self.outage_ms)
     }
 
     /// The job's keys of this class were not deleted after the returned revision.

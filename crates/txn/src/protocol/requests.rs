@@ -182,6 +182,7 @@ pub(crate) enum Reply {
 impl Reply {
     pub(crate) fn to_bytes(&self) -> Bytes {
         match self {
+            Self::Granted(grant) if grant.outage_ms > 0 => encode(&(self, &grant.appendix, grant.outage_ms)),
             Self::Granted(grant) if grant.appendix != Appendix::default() => encode(&(self, &grant.appendix)),
             _ => encode(self),
         }
@@ -192,7 +193,9 @@ impl Reply {
         match postcard::take_from_bytes(bytes).ok()? {
             (reply, []) => Some(reply),
             (Self::Granted(mut grant), rest) => {
-                grant.appendix = decode(rest)?;
+                let (appendix, rest) = postcard::take_from_bytes(rest).ok()?;
+                grant.appendix = appendix;
+                grant.outage_ms = if rest.is_empty() { 0 } else { decode(rest)? };
                 Some(Self::Granted(grant))
             }
             _ => None,

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::model::limits::NUMBER_MAX;
 use crate::model::page::Write;
-use crate::model::root::Root;
+use crate::model::root::{Outages, Root};
 use crate::model::slots::SlotRange;
 use crate::protocol::fork::Fork;
 
@@ -53,6 +53,15 @@ impl Inheritance {
     pub(crate) fn is_valid(&self) -> bool {
         let is_valid = |root: Root| root.revision.max(root.flushes).max(self.time_ms) < NUMBER_MAX;
         self.slots.is_valid() && Root::decode(&self.root).is_some_and(is_valid)
+    }
+
+    /// Advances the time by the outages since the handover, given all that the parent has had by now.
+    pub(crate) fn count(&mut self, outages: Outages) {
+        let Some(root) = Root::decode(&self.root) else { return };
+        if let Some(since_ms @ 1..) = outages.total_ms().checked_sub(root.outages.total_ms()) {
+            self.time_ms = self.time_ms.saturating_add(since_ms);
+            self.root = Root { outages, ..root }.encode();
+        }
     }
 
     pub(crate) fn root(&self) -> Root {

@@ -29,6 +29,7 @@ impl State {
                 && !(is_split && names::is_expiry(name))
                 && (has_scripts || !script_records::is_cached(name))
         };
+        let running_ms = self.running_ms();
         let root = &mut self.root;
         let feed_buffer = &mut self.write_set.feed_buffer;
         let writes = self.write_set.writes.since(&savepoint.writes);
@@ -56,7 +57,7 @@ impl State {
         };
         loop {
             if feed_buffer.open.is_empty() {
-                feed_buffer.open = header(self.context.time_ms, wall_ms);
+                feed_buffer.open = header(running_ms, wall_ms);
             }
             let before = feed_buffer.open.len();
             put_number(&mut feed_buffer.open, feed_buffer.revision);

@@ -48,7 +48,7 @@ impl State {
         // A rescued group may have the only records of slots that have moved away. It keeps them until their new groups
         // serve.
         let keeps_slots = self.is_unaligned() && !active(Mutant::RescueDropsSlots);
-        let is_rescued_leader = self.context.revision_min > 0 && !self.context.keeps_expired;
+        let is_rescued_leader = self.context.revision_min > 0 && !self.context.is_unlogged;
         let Some(group) = self.scope.group_mut() else {
             return;
         };

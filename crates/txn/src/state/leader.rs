@@ -75,6 +75,11 @@ impl State {
         })
     }
 
+    /// The group's time without its outages. Feeds age by it, so that their readers miss nothing after one.
+    pub(crate) fn running_ms(&self) -> u64 {
+        self.context.time_ms.saturating_sub(self.root.outages.total_ms())
+    }
+
     /// New revisions are above this.
     pub(crate) fn revision_min(&self) -> u64 {
         self.context.revision_min + self.root.restored.revision_min

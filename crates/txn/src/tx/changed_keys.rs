@@ -29,7 +29,7 @@ impl Tx {
         let context = self.context();
         let state = &mut *self.state();
         // A stale read runs at a follower, which executes no writes, so a list there would miss changes.
-        if context.keeps_expired {
+        if context.is_unlogged {
             state.changed = None;
         }
         let changed = state.changed.get_or_insert_with(|| ChangedKeys {

@@ -75,8 +75,9 @@ impl Tx {
 
     /// True if expired keys must not be deleted now.
     pub fn keeps_expired(&self) -> bool {
+        let is_passing = self.is_passing();
         let state = self.state();
-        state.context.keeps_expired || state.context.time_ms < state.root.expiry_held_until_ms
+        is_passing || state.context.time_ms < state.root.expiry_held_until_ms
     }
 
     /// Suspends all expiry for `for_ms`; 0 resumes it. While a bucket copies another server with some lag, only that

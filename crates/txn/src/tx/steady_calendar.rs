@@ -11,7 +11,7 @@ use crate::tx::Tx;
 /// A reading of one group's steady calendar.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SteadyDate {
-    /// Like the group's time, it follows no step of a clock, and stands still while all members are down.
+    /// Like the group's time, it follows no step of a clock.
     pub now_ms: u64,
     /// Tells this calendar from those of unrelated groups.
     pub calendar: u64,

@@ -19,7 +19,7 @@ use crate::consistent::calls::SILENT_MS;
 use crate::consistent::group_messages::send_about_group;
 use crate::consistent::job_context::database_of;
 use crate::consistent::leader::leadership_transfer::LeadershipTransfer;
-use crate::consistent::leader::service::Service;
+use crate::consistent::leader::service::{CATCH_UP_MS, Service};
 use crate::consistent::pacing::Pacing;
 use crate::consistent::placement::part_of;
 use crate::consistent::raft_log::RaftLog;
@@ -29,6 +29,7 @@ use crate::consistent::records;
 use crate::consistent::settings::Settings;
 use crate::consistent::snapshot_transfer::SnapshotTransfer;
 use crate::gossip::liveness::Liveness;
+use crate::model::bucket::TABLES_BUCKET_ID;
 use crate::model::key::RecordKey;
 use crate::model::storage::{CachedRecords, DiskSpace, StoreReply};
 use crate::protocol::consistent::{GroupMessage, Header, Status};
@@ -40,6 +41,8 @@ use crate::site::Site;
 const ELECTION_MS: u64 = 1_000;
 /// Such a member starts its next pre-vote after a random delay of up to this many milliseconds.
 const PRE_VOTE_MS: u64 = 400;
+/// After so many milliseconds without a leader, much may have expired that the sweep has yet to delete.
+const LONG_GAP_MS: u64 = 2_000;
 
 #[derive(Debug)]
 pub(crate) struct GroupMember {
@@ -61,6 +64,8 @@ pub(crate) struct GroupMember {
     election_term: u64,
     /// When the election of that term counts as failed, if it has brought no leader.
     election_fails_at: Time,
+    /// From when the present time without a leader counts as long. After a restart it does at once.
+    long_gap_at: Time,
 }
 
 impl GroupMember {
@@ -70,6 +75,7 @@ impl GroupMember {
             stale_reader: StaleReader::new(&mut raft_log),
             election_term: raft_log.raft.term(),
             election_fails_at: Time(0),
+            long_gap_at: if raft_log.has_restarted() { Time(0) } else { Time::NEVER },
             raft_log,
             service: None,
             leadership_transfer: LeadershipTransfer::default(),
@@ -161,6 +167,7 @@ impl GroupMember {
             self.election_term = term;
             self.election_fails_at = site.now.time.plus_ms(allowed_ms);
         }
+        let ends_long_gap = self.follow_gap(site);
         let serves =
             self.raft_log.is_leading() && (self.raft_log.missing.is_none() || active(Mutant::ServesWhileLacking));
         if let Some(ended) = self.service.take_if(|service| !serves || service.term != term) {
@@ -189,9 +196,24 @@ impl GroupMember {
         if serves && self.service.is_none() {
             let table = Table::new(&settings.tables, site.random.next_u64());
             let database = database_of(&self.raft_log, &settings.languages, site).with_table(table);
-            self.service = Some(Service::new(database, &self.raft_log));
+            self.service = Some(Service::new(database, &self.raft_log, ends_long_gap));
             self.choose_members(site);
         }
+    }
+
+    /// Keeps track of the time without a leader. True if a long one has just ended.
+    fn follow_gap(&mut self, site: &Site) -> bool {
+        let now = site.now.time;
+        if self.raft_log.raft.leader().is_none() {
+            self.long_gap_at = self.long_gap_at.min(now.plus_ms(LONG_GAP_MS));
+            return false;
+        }
+        let was_long = std::mem::replace(&mut self.long_gap_at, Time::NEVER) <= now;
+        // Only the leader's sweep finds the expired items of DynamoDB's tables. Its deletions must come here first.
+        if was_long && site.routing.ring().cluster().bucket_of(self.raft_log.group) == Some(TABLES_BUCKET_ID) {
+            self.stale_reader.paused_until = now.plus_ms(CATCH_UP_MS + 4 * raft::HEARTBEAT_MS);
+        }
+        was_long
     }
 
     fn on_news(&mut self, news: Effect, site: &mut Site) {
@@ -248,6 +270,7 @@ impl GroupMember {
                 self.stale_reader.on_own_commit(self.raft_log.raft.committed(), now);
             }
         }
+        self.raft_log.keep_calendar(site);
         self.choose_members(site);
         let is_cut_off = |node| !site.is_reachable(node) && site.peers.liveness(node) == Liveness::Alive;
         self.raft_log.reaches_all = !self
@@ -343,7 +366,7 @@ impl GroupMember {
             } else {
                 None
             },
-            time_ms: raft_log.time_ms(site.now.time),
+            time: raft_log.time(site.now.time),
             dismissed_at: left_part.map(|part| part.epoch),
         }
     }
@@ -377,7 +400,7 @@ impl GroupMember {
             && status.term == self.raft_log.raft.term()
             && std::mem::take(&mut self.is_behind)
         {
-            self.raft_log.restart_at(start, status.time_ms, site);
+            self.raft_log.restart_at(start, status.time, site);
             self.transfer.begin_again(&mut self.raft_log);
         }
     }

@@ -100,6 +100,8 @@ impl BucketGroup {
             }
             (GroupMessage::Raft(header, message), Some(member)) => member.on_raft(from, header, message, site),
             (GroupMessage::Quiesce(era, last), _) => self.on_quiesce(from, era, last, site),
+            (GroupMessage::TimeRequest, Some(member)) => member.raft_log.on_time_request(from, site),
+            (GroupMessage::TimeReport(report), Some(member)) => member.raft_log.on_time_report(from, report, site),
             (GroupMessage::Pull(pull), Some(member)) => {
                 member
                     .transfer
@@ -120,6 +122,8 @@ impl BucketGroup {
                 GroupMessage::Cancel(_)
                 | GroupMessage::Status(_)
                 | GroupMessage::Raft(..)
+                | GroupMessage::TimeRequest
+                | GroupMessage::TimeReport(_)
                 | GroupMessage::Pull(_)
                 | GroupMessage::Pulled(..)
                 | GroupMessage::Compare(..)

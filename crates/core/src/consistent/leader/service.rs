@@ -52,6 +52,9 @@ const LONG_LOG_GAP_MS: u64 = 10;
 /// When writers outrun the expiry sweep, it does extra steps before their next job. No further step begins
 /// once they have held up the next job for this many milliseconds.
 const OWED_MS_MAX: u64 = 20;
+/// After an outage, clients wait up to this many milliseconds while the sweep deletes what has expired. Counts of keys
+/// and DynamoDB's reads would show it.
+pub(crate) const CATCH_UP_MS: u64 = 2_000;
 
 /// The results of a batch of jobs, which are released together.
 #[derive(Debug, Default)]
@@ -134,6 +137,8 @@ pub(crate) struct Service {
     has_swept: bool,
     /// Until when the sweep may do extra work ahead of the next job; see [`OWED_MS_MAX`].
     owed_until: Time,
+    /// See [`CATCH_UP_MS`]. It is `Time::NEVER` before the first step, and 0 once a client's job has begun.
+    catch_up_until: Time,
     /// The arrival number of the last queued job whose first record was loaded into the store's cache.
     looked_ahead: u64,
     /// The arrival number of the last queued job whose first record was prefetched into the processor's cache.
@@ -150,7 +155,7 @@ pub(crate) struct Service {
 
 impl Service {
     /// `database` must have a record table.
-    pub(crate) fn new(database: Database, raft_log: &RaftLog) -> Self {
+    pub(crate) fn new(database: Database, raft_log: &RaftLog, follows_outage: bool) -> Self {
         Self {
             term: raft_log.raft.term(),
             queue: Queue::default(),
@@ -167,6 +172,7 @@ impl Service {
             steps_left: TURN_STEPS,
             has_swept: false,
             owed_until: Time::NEVER,
+            catch_up_until: if follows_outage { Time::NEVER } else { Time(0) },
             looked_ahead: 0,
             prefetched: 0,
             gathering: Round::default(),
@@ -343,6 +349,13 @@ impl Service {
         has_room && (raft_log.stored() >= self.awaited || active(Mutant::ServesEarly))
     }
 
+    /// True if a step of the sweep goes before the next client's job.
+    fn sweeps_first(&self, now: Time) -> bool {
+        !self.has_swept
+            || (now < self.owed_until && self.database.is_sweep_owed())
+            || (now < self.catch_up_until && self.database.has_expired_left() && !active(Mutant::ServesBeforeSweep))
+    }
+
     fn begin(&mut self, raft_log: &RaftLog, site: &mut Site) -> Option<Running> {
         self.database.table().on_stored(if active(Mutant::UnpinnedEarly) {
             raft_log.applied()
@@ -358,7 +371,7 @@ impl Service {
         let queued = if !self.may_write(raft_log) {
             // Reads add nothing to the log, so they continue while writes wait for memory.
             Some(self.queue.pop_read(now)?)
-        } else if self.is_sweep_due && (!self.has_swept || (now < self.owed_until && self.database.is_sweep_owed())) {
+        } else if self.is_sweep_due && self.sweeps_first(now) {
             None
         } else {
             self.queue.pop(now)
@@ -369,6 +382,10 @@ impl Service {
         self.owed_until = match queued {
             Some(_) => Time::NEVER,
             None => self.owed_until.min(now.plus_ms(OWED_MS_MAX)),
+        };
+        self.catch_up_until = match queued {
+            Some(_) => Time(0),
+            None => self.catch_up_until.min(now.plus_ms(CATCH_UP_MS)),
         };
         let context = JobContext {
             may_wait: queued.as_ref().is_some_and(|queued| now < queued.wait_ends),

@@ -19,6 +19,7 @@ use crate::protocol::consistent::ConsistentMessage;
 use crate::protocol::message::Message;
 use crate::raft::{ELECTION_TIMEOUT_MS, Position};
 use crate::site::Site;
+use crate::site::clocks::TimeService;
 
 /// The interval between reports, in milliseconds. When a group resumes, its followers distrust the heartbeats for up to
 /// 2 s, and the last report must stay valid for longer.
@@ -36,6 +37,9 @@ pub(super) struct Reports {
 pub(super) struct NodeConditions {
     peers_up: Vec<NodeId>,
     health: StoreHealth,
+    /// The members must save their dates anew after a change of these two.
+    clock_jumped_at: Option<Time>,
+    time_service: TimeService,
 }
 
 impl Groups {
@@ -43,6 +47,8 @@ impl Groups {
         let conditions = NodeConditions {
             peers_up: site.peers.up().collect(),
             health: site.health,
+            clock_jumped_at: site.clock_jumped_at(),
+            time_service: site.time_service,
         };
         if conditions != self.conditions {
             self.conditions = conditions;

@@ -3,7 +3,7 @@
 use crate::base::id::CLUSTER_GROUP;
 use crate::consistent::group::replica_removal::REMOVAL_MARKER;
 use crate::consistent::raft_log;
-use crate::model::storage::GroupLog;
+use crate::model::storage::{GroupLog, LogChange};
 
 /// The logs of consistent buckets that a disk still has.
 pub(super) fn of_buckets(logs: &[GroupLog]) -> impl Iterator<Item = &GroupLog> {
@@ -26,4 +26,11 @@ pub fn applied_in(log: &GroupLog) -> u64 {
     of_buckets(std::slice::from_ref(log))
         .find_map(raft_log::applied_in)
         .unwrap_or(0)
+}
+
+/// True if the change stores the head of a bucket's log in the version that needs
+/// [`RELEASE_0_6`](crate::base::features::RELEASE_0_6).
+#[must_use]
+pub fn is_dated(change: &LogChange) -> bool {
+    change.group != CLUSTER_GROUP && raft_log::is_dated(&change.head)
 }

@@ -1,5 +1,5 @@
-//! Keeps the time of an idle group (the clock by which its keys expire) on its members' disks. So a leader change, or a
-//! restart of all members, delays expiries by about [`TIME_ENTRY_MS`] at most.
+//! Keeps the time of an idle group (the clock by which its keys expire) on its members' disks. So a leader change, or an
+//! outage whose length is unknown, loses about [`TIME_ENTRY_MS`] of the time before it at most.
 
 use bytes::Bytes;
 
@@ -48,8 +48,8 @@ impl RaftLog {
         }
     }
 
-    /// Saves the group's time at a quiescent member, in the header of its log. This neither resumes the group nor
-    /// postpones the leader's next empty entry.
+    /// Saves the group's time in the header of the log. This neither resumes a quiescent group nor postpones the
+    /// leader's next empty entry.
     pub(super) fn save_time(&mut self, site: &mut Site) {
         let written_at = self.written_at;
         self.write(Awaited::Nothing, &[], site);

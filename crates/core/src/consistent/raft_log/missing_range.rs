@@ -8,9 +8,10 @@ use crate::base::id::Token;
 use crate::base::mutants::{Mutant, active};
 use crate::base::packed::{Packed, structs};
 use crate::consistent::raft_log::clock::GroupClock;
-use crate::consistent::raft_log::{Awaited, RaftLog, TIME_MS_MAX};
+use crate::consistent::raft_log::{Awaited, RaftLog};
 use crate::consistent::records;
 use crate::model::key::RecordKey;
+use crate::protocol::consistent::GroupTime;
 use crate::raft::{Effect, Start};
 use crate::site::Site;
 
@@ -34,7 +35,7 @@ structs! {
 
 impl RaftLog {
     /// Restarts this log at `start`, because the leader's log does not continue it, and marks all records as lacking.
-    pub(crate) fn restart_at(&mut self, start: Start, time_ms: u64, site: &mut Site) {
+    pub(crate) fn restart_at(&mut self, start: Start, time: GroupTime, site: &mut Site) {
         let mut effects = Vec::new();
         let unstored = self.raft.bytes_between(self.stored, self.last);
         if !self.raft.copy(start, &mut effects) {
@@ -48,7 +49,8 @@ impl RaftLog {
                 self.discarded.push_back((save.number, unstored));
             }
         }
-        self.clock = GroupClock::at(time_ms.min(TIME_MS_MAX), site.now.time);
+        self.clock = GroupClock::at(time, site.now.time);
+        self.outage = None;
         self.widen_missing_range(records::bounds(self.bucket()), true);
         self.perform(effects, site);
     }

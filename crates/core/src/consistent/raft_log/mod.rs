@@ -6,63 +6,47 @@
 //! again, which is harmless because entries hold complete records.
 
 mod apply;
+mod calendar;
 mod clock;
 mod compaction;
 mod holes;
 mod idle_time;
 pub(super) mod loader;
 mod missing_range;
+mod outage;
+mod stored_state;
 mod superseded;
 
 use std::collections::VecDeque;
 
-use bytes::Bytes;
-
-use crate::base::cursor::{Cursor, Malformed};
 use crate::base::id::{BucketId, GroupId, Token};
 use crate::base::map::FastMap;
 use crate::base::mutants::{Mutant, active};
-use crate::base::packed::{self, Packed, structs};
 use crate::base::time::Time;
 use crate::consistent::budget::BudgetShare;
 use crate::consistent::full_disk;
 use crate::consistent::group_messages::send_about_group;
 use crate::consistent::placement::bucket_of;
+use crate::consistent::raft_log::calendar::Calendar;
 use crate::consistent::raft_log::clock::GroupClock;
 use crate::consistent::raft_log::holes::Holes;
 use crate::consistent::raft_log::missing_range::MissingRange;
+use crate::consistent::raft_log::outage::Outage;
+use crate::consistent::raft_log::stored_state::{StoredState, read};
 use crate::model::storage::{GroupLog, LogChange, StoreOp};
-use crate::protocol::consistent::{GroupMessage, Header};
+use crate::protocol::consistent::{GroupMessage, GroupTime, Header};
 use crate::raft::{self, Ballot, Content, Effect, Entry, HardState, MemberId, Raft, Save, Start, Stored};
 use crate::site::Site;
 
 pub(crate) use idle_time::QUIESCENT_TIME_ENTRY_MS;
+pub(crate) use stored_state::{applied_in, can_read, is_dated};
 
-/// The format version of [`StoredState`].
-const VERSION: u8 = 2;
 /// Committed entries are batched for this many milliseconds before they are applied, so that one commit of the store
 /// serves several.
 const GATHER_MS: u64 = 10;
 /// Committed entries that have waited this many milliseconds are announced by a separate write of the hard state.
 /// Usually the hard state that is written with a later entry announces them sooner, at no extra sync.
 const APPLY_MS: u64 = 50;
-/// An upper bound on the group's time, in milliseconds, which no real group reaches.
-const TIME_MS_MAX: u64 = 1 << 48;
-
-/// Raft's hard state as it is stored, with what the member must remember beside it.
-#[derive(Debug)]
-struct StoredState {
-    hard_state: Bytes,
-    member_since_boot: u64,
-    era: u64,
-    applied: u64,
-    time_ms: u64,
-    missing: Option<MissingRange>,
-}
-
-structs! {
-    StoredState { hard_state member_since_boot era applied time_ms missing }
-}
 
 /// What a pending write of the log makes durable.
 #[derive(Clone, Copy, Debug)]
@@ -121,6 +105,12 @@ pub(crate) struct RaftLog {
     /// A rescue has founded the group anew from another member's log.
     is_superseded: bool,
     clock: GroupClock,
+    /// The calendar that was last sent to the disk.
+    calendar: Option<Calendar>,
+    /// `None` unless the clock lacks the time for which this node was down.
+    outage: Option<Outage>,
+    /// See [`Self::earliest_election`].
+    election_at: Time,
     /// Every member has the log up to here, as the leader last reported in [`Header::shared`].
     shared: u64,
     awaited: FastMap<Token, Awaited>,
@@ -165,7 +155,9 @@ impl RaftLog {
             applied: state.applied,
             stored: state.applied,
             is_member: true,
-            clock: GroupClock::at(state.time_ms, site.now.time),
+            clock: GroupClock::at(state.time, site.now.time),
+            calendar: state.calendar,
+            outage: Some(Outage::new(site.now.time)),
             ..Self::of(group, hard_state, entries, site)?
         };
         raft_log.raft.unload(state.applied, raft_log.hard_state.start.at.index);
@@ -199,7 +191,10 @@ impl RaftLog {
             discarded: VecDeque::new(),
             is_member: false,
             is_superseded: false,
-            clock: GroupClock::at(0, site.now.time),
+            clock: GroupClock::at(GroupTime::default(), site.now.time),
+            calendar: None,
+            outage: None,
+            election_at: Time(0),
             shared: 0,
             awaited: FastMap::default(),
             commits: VecDeque::new(),
@@ -289,8 +284,8 @@ impl RaftLog {
     }
 
     /// The group's time, by which its keys expire. At a follower it is never ahead of the leader's.
-    pub(crate) fn time_ms(&self, now: Time) -> u64 {
-        self.clock.time_ms(now)
+    pub(crate) fn time(&self, now: Time) -> GroupTime {
+        self.clock.time(now)
     }
 
     /// Runs an action on the Raft member, and carries out its effects. A quiescent member resumes first.
@@ -315,6 +310,9 @@ impl RaftLog {
 
     pub(crate) fn on_raft(&mut self, header: Header, mut message: raft::Message, site: &mut Site) {
         self.resume(site);
+        if matches!(message.rpc, raft::Rpc::Vote { .. }) && !self.may_count_votes(site) {
+            return;
+        }
         let from = message.from;
         let term = message.term;
         let mut effects = Vec::new();
@@ -328,19 +326,7 @@ impl RaftLog {
         self.raft.on_backpressure(from, header.is_full);
         self.raft.on(site.now.time, message, &mut effects);
         if self.raft.leader() == Some(from) && self.raft.term() == term {
-            // A follower may always set its copy of the group's time back to the leader's. It sets it forward only once
-            // this log ends in the leader's term: only then does the leader know all ttls in this log.
-            let is_level = self.raft.last().term == term;
-            let latest = if is_level {
-                TIME_MS_MAX
-            } else {
-                self.time_ms(site.now.time)
-            };
-            let keeps_own = active(Mutant::LogTimeIgnored)
-                || (active(Mutant::HighestClockWins) && self.time_ms(site.now.time) > header.time_ms);
-            if !keeps_own {
-                self.clock = GroupClock::at(header.time_ms.min(latest), site.now.time);
-            }
+            self.follow_time(header.time, self.raft.last().term == term, site.now.time);
             self.shared = header.shared;
             self.raft.on_held(header.held);
         }
@@ -348,6 +334,9 @@ impl RaftLog {
     }
 
     fn perform(&mut self, effects: Vec<Effect>, site: &mut Site) {
+        if self.outage.is_some() && self.is_leading() {
+            self.count_outage(site);
+        }
         for effect in effects {
             match effect {
                 Effect::Save(save) => self.save(save, site),
@@ -355,11 +344,16 @@ impl RaftLog {
                 Effect::Send(message) if message.to.node == site.id => {}
                 Effect::Send(message) => {
                     let to = message.to.node;
+                    if matches!(message.rpc, raft::Rpc::RequestVote { .. }) {
+                        self.request_time(to, site);
+                    }
                     let message = GroupMessage::Raft(self.header(site), message);
                     send_about_group(&[to], self.group, message, site);
                 }
                 Effect::Leader(_) if active(Mutant::CalendarAtTermStart) && self.is_leading() => {
-                    self.clock = GroupClock::at(site.now.wall.0, site.now.time)
+                    let mut time = self.time(site.now.time);
+                    time.running_ms = site.now.wall.0;
+                    self.clock = GroupClock::at(time, site.now.time);
                 }
                 Effect::Committed(_) | Effect::Leader(_) => {}
                 Effect::Confirmed(_) | Effect::Behind | Effect::Diverged | Effect::Replaced(_) => {
@@ -376,7 +370,7 @@ impl RaftLog {
         self.reported_over_budget = self.is_over_budget();
         Header {
             era: self.era,
-            time_ms: self.time_ms(site.now.time),
+            time: self.time(site.now.time),
             held: self.raft.held(),
             shared: self.raft.shared().unwrap_or(0),
             is_fit: self.is_fit && self.reaches_all && self.missing.is_none(),
@@ -406,7 +400,8 @@ impl RaftLog {
             self.written_at
         } else {
             let of_time = self.time_entry_at().min(self.save_time_at());
-            self.raft.deadline().min(self.write_at()).min(of_time)
+            let of_raft = self.raft.deadline().max(self.election_at);
+            of_raft.min(self.write_at()).min(of_time)
         }
     }
 
@@ -464,7 +459,10 @@ impl RaftLog {
         if site.now.time < self.due() {
             return;
         }
-        self.act(site, |raft, now, out| raft.on_time(now, out));
+        self.election_at = self.earliest_election(site);
+        if site.now.time >= self.election_at {
+            self.act(site, |raft, now, out| raft.on_time(now, out));
+        }
         if site.now.time >= self.time_entry_at() {
             self.append_time_entry(site);
         }
@@ -496,6 +494,7 @@ impl RaftLog {
         };
         self.hard_state.committed = self.hard_state.committed.max(upto);
         self.trim();
+        self.calendar = self.next_calendar(site);
         let state = StoredState {
             hard_state: self.hard_state.to_bytes(),
             member_since_boot: self.member_since_boot,
@@ -505,8 +504,9 @@ impl RaftLog {
             } else {
                 self.applied
             },
-            time_ms: self.time_ms(now),
+            time: self.time(now),
             missing: self.missing_range_to_store(),
+            calendar: self.calendar,
         };
         let holes = self.holes_to_store(site);
         let data_of = |(index, entry): (u64, &Entry)| match &entry.content {
@@ -515,7 +515,7 @@ impl RaftLog {
         };
         let token = site.ask_store(StoreOp::ChangeLog(Box::new(LogChange {
             group: self.group,
-            head: packed::to_bytes(VERSION, &state),
+            head: state.to_bytes(),
             snapshot: holes,
             start: self.hard_state.start.at.index,
             after,
@@ -570,25 +570,6 @@ fn draw_member_id(site: &mut Site) -> MemberId {
     let number = site.random.next_u64() | 1;
     let number = if active(Mutant::MemberIdReused) { 1 } else { number };
     MemberId { node, number }
-}
-
-/// True if hard state and entries are as this release writes them, and no entry is missing that the records reflect.
-pub(crate) fn can_read(log: &GroupLog) -> bool {
-    read(log).is_some_and(|(_, hard_state, entries)| {
-        hard_state.committed <= hard_state.start.at.index + entries.len() as u64
-    })
-}
-
-/// The last entry that is certainly applied to the records.
-pub(crate) fn applied_in(log: &GroupLog) -> Option<u64> {
-    packed::from_bytes(VERSION, &log.head).map(|state: StoredState| state.applied)
-}
-
-fn read(log: &GroupLog) -> Option<(StoredState, HardState, Vec<Entry>)> {
-    let state: StoredState = packed::from_bytes(VERSION, &log.head)?;
-    let hard_state = HardState::from_bytes(&state.hard_state)?;
-    let entries = log.entries.iter().map(Entry::from_bytes).collect::<Option<_>>()?;
-    Some((state, hard_state, entries))
 }
 
 fn raft_of(hard_state: &HardState, entries: Vec<Entry>, site: &mut Site) -> Option<Raft> {

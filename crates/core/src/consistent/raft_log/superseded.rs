@@ -6,7 +6,7 @@
 use crate::cluster::Part;
 use crate::consistent::placement::part_of;
 use crate::consistent::raft_log::clock::GroupClock;
-use crate::consistent::raft_log::{Awaited, RaftLog, TIME_MS_MAX, draw_member_id};
+use crate::consistent::raft_log::{Awaited, RaftLog, draw_member_id};
 use crate::consistent::records;
 use crate::protocol::consistent::Status;
 use crate::raft::{Ballot, HardState, is_too_far_ahead};
@@ -55,7 +55,7 @@ impl RaftLog {
             era,
             applied,
             stored: applied,
-            clock: GroupClock::at(status.time_ms.min(TIME_MS_MAX), site.now.time),
+            clock: GroupClock::at(status.time, site.now.time),
             ..Self::of(self.group, hard_state, Vec::new(), site)?
         };
         successor.widen_missing_range(records::bounds(self.bucket()), true);

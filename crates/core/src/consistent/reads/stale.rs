@@ -1,9 +1,10 @@
 //! Stale reads: a follower runs read-only jobs (batches of commands) on its own records, with bounded staleness and
 //! without contacting the leader.
 //!
-//! No entry is applied while a job runs, so it sees the bucket as of one committed entry. A key stays visible until its
-//! deletion is logged, whatever its ttl. The follower must lack no records, and must have applied a commit index that a
-//! leader reported at most [`STALE_MS_MAX`] ago. Whatever it can't answer goes to the leader like any other call.
+//! No entry is applied while a job runs, so it sees the bucket as of one committed entry. The follower must lack no
+//! records, and must have applied a commit index that a leader reported at most [`STALE_MS_MAX`] ago. Whatever it can't
+//! answer goes to the leader like any other call. So does a job that meets an expired key: an entry that is yet to be
+//! applied may have renewed it.
 //! etcd's serializable reads promise no such bound, so they are served at any age while no leader is known.
 
 use torc_txn::{CallId, Database, Direction, Done, Ending, Error, Given, JobContext, Languages, Step};
@@ -45,6 +46,8 @@ enum State {
 pub(crate) struct StaleReader {
     /// The records may have any age.
     pub is_unbounded: bool,
+    /// All reads go to the leader until then.
+    pub paused_until: Time,
     /// The member's records are recent enough for stale reads until then.
     serves_until: Time,
     /// A commit index of the leader that the records have yet to reach, and what `serves_until` becomes once they have.
@@ -65,6 +68,7 @@ impl StaleReader {
         raft_log.is_read = false;
         Self {
             is_unbounded: false,
+            paused_until: Time(0),
             serves_until: Time(0),
             goal: None,
             stalls: Stalls::default(),
@@ -105,7 +109,8 @@ impl StaleReader {
         let is_caught_up = raft_log.missing.is_none() || active(Mutant::StaleWhileLacking);
         // No entry is applied during a read, so a follower that lags leaves reads to the leader.
         let keeps_up = self.running.is_some() || !raft_log.is_overdue(now);
-        (is_recent || self.is_unbounded) && is_caught_up && keeps_up && raft_log.is_member() && !raft_log.is_leading()
+        let is_fresh = (is_recent || self.is_unbounded) && now >= self.paused_until;
+        is_fresh && is_caught_up && keeps_up && raft_log.is_member() && !raft_log.is_leading()
     }
 
     /// Runs the stale reads among the calls until one needs the store, or the turn's work is done.
@@ -190,7 +195,12 @@ impl StaleReader {
         self.database.take_if(|(index, _)| *index != raft_log.stored());
         let open = || (raft_log.stored(), database_of(raft_log, languages, site));
         let context = JobContext {
-            keeps_expired: !active(Mutant::StaleReadExpires),
+            is_unlogged: true,
+            time_ms: if active(Mutant::StaleReadShowsExpired) {
+                0
+            } else {
+                context.time_ms
+            },
             ..context
         };
         self.database.get_or_insert_with(open).1.begin(call, job, context);

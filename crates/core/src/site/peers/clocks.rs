@@ -10,6 +10,11 @@ use crate::base::time::Now;
 /// A peer whose clock is more than this many milliseconds ahead of ours disputes it: the peer would expire the client
 /// request ids that this node records noticeably early. No slow link explains such a difference.
 const DISPUTED_FROM_MS: i64 = 60_000;
+/// A clock that is within this many milliseconds of the median needs no correction for times to live.
+const TOLERANCE_MS: i64 = 500;
+/// A clock is corrected backwards before a time to live is counted from it only if it is further ahead than this, in
+/// milliseconds. Late messages make a clock look ahead too, and the value would expire early.
+const LEAD_MS_MAX: i64 = 2_000;
 
 /// By how many milliseconds this node's clock is ahead of each of some clocks, its own included, in order.
 pub(crate) struct Skews(Vec<i64>);
@@ -39,7 +44,41 @@ impl Skews {
     #[must_use]
     pub(crate) fn error_ms(&self) -> i64 {
         let skew_ms = self.0[(self.0.len() - 1) / 2];
-        if is_near(skew_ms) { 0 } else { skew_ms }
+        let is_small = (-TOLERANCE_MS..=LEAD_MS_MAX).contains(&skew_ms);
+        if is_small || (is_near(skew_ms) && active(Mutant::TtlFromOwnClock)) {
+            0
+        } else {
+            skew_ms
+        }
+    }
+
+    /// What to take off the clock before expiry is judged by it.
+    #[must_use]
+    pub(crate) fn expiry_error_ms(&self) -> i64 {
+        if self.median_ms().abs() <= TOLERANCE_MS {
+            0
+        } else {
+            self.median_ms()
+        }
+    }
+
+    /// [`Self::error_ms`], if it is more than healthy clocks differ.
+    #[must_use]
+    pub(crate) fn large_error_ms(&self) -> Option<i64> {
+        Some(self.error_ms()).filter(|error_ms| !is_near(*error_ms))
+    }
+
+    /// The error that both middle clocks show. It suits a date that is used both to count and to judge times to live.
+    #[must_use]
+    pub(crate) fn small_error_ms(&self) -> i64 {
+        let error_ms = self.error_ms().max(0) + self.expiry_error_ms().min(0);
+        if is_near(error_ms) { error_ms } else { 0 }
+    }
+
+    /// Whether this clock is near those of a majority; `None` if no majority of at least two agrees.
+    #[must_use]
+    pub(crate) fn has_majority_near(&self) -> Option<bool> {
+        self.agreed_ms().map(is_near)
     }
 
     /// The skew against the clocks of a majority, if there is one of at least two that agree.
@@ -64,7 +103,7 @@ impl Peers {
         self.skews_of_all(now).median_ms()
     }
 
-    /// True if this node's clock is near enough to its judges' to give writes timestamps and to expire keys.
+    /// True if this node's clock is near enough to its judges' to give writes timestamps.
     #[must_use]
     pub fn is_clock_healthy(&self, now: Now) -> bool {
         self.skews_of_judges(now).is_healthy()

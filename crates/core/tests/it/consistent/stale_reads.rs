@@ -84,15 +84,18 @@ fn a_write_goes_to_the_leader_whatever_it_asks_for() {
 }
 
 #[test]
-fn a_key_is_shown_until_its_deletion_is_logged() {
+fn a_follower_that_has_missed_the_deletion_of_an_expired_key_does_not_show_it() {
     let (mut cluster, [leader, cut_off, follower]) = Cluster::counting();
     cluster.call(leader, "PEXPIRE a 1000").expect("all are there");
     cluster.run_for_ms(500);
     cluster.cut(cut_off);
     cluster.run_with(cut_off, 1_500);
     assert_eq!(cluster.read_stale(follower, "GET a"), Ok(Reply::Nil));
-    assert_eq!(cluster.read_stale(cut_off, "GET a"), bulk("1"));
-    assert_eq!(cluster.read_stale(cut_off, "PTTL a"), Ok(Reply::Integer(0)));
+    assert_eq!(cluster.read_stale(cut_off, "GET b"), Ok(Reply::Nil), "it still serves");
+    assert!(
+        cluster.read_stale(cut_off, "GET a").is_err(),
+        "only the leader can tell"
+    );
 }
 
 #[test]

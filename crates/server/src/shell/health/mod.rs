@@ -22,6 +22,7 @@ pub mod readiness;
 pub mod restarts;
 mod settings;
 mod splits;
+mod time_service;
 
 use std::collections::BTreeSet;
 use std::rc::Rc;
@@ -69,6 +70,7 @@ pub fn start(shell: &Rc<Shell>) {
     tokio::task::spawn_local(etcd_loads::watch(Rc::clone(shell)));
     tokio::task::spawn_local(losses::keep_saving(Rc::clone(shell)));
     tokio::task::spawn_local(next_start::watch(Rc::clone(shell)));
+    tokio::task::spawn_local(time_service::watch(Rc::clone(shell)));
     tokio::task::spawn_local(counters::watch(Rc::clone(shell)));
     tokio::task::spawn_local(backups::watch_target(Rc::clone(shell)));
 }

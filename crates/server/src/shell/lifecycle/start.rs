@@ -15,6 +15,7 @@ use torc_core::cluster::ring::Ring;
 use torc_core::metadata;
 use torc_core::node::Node;
 use torc_core::protocol::effect::Outbox;
+use torc_core::site::clocks::TimeService;
 use torc_frontends::resp::RedisPrograms;
 use torc_host::config::flags::ServeArgs;
 use torc_host::config::{Config, HTTP_PORT, RESP_PORT};
@@ -111,6 +112,7 @@ fn assemble(
     let mut node = Node::new(seed(), boot, languages, clock.now(), &mut out);
     let ring = Arc::clone(node.ring());
     node.set_program_runner(Rc::new(RedisPrograms::new(Some(Rc::<Scripts>::clone(&scripts)))));
+    node.set_time_service(TimeService::Unsynchronized);
     node.set_admission(config.admission());
     node.set_group_bytes_max(config.group_bytes_max.0);
     node.set_group_budget(torc_core::consistent::Budget::of(config.memory_max.0));

@@ -198,10 +198,7 @@ impl<W: Workload> ConsistentRun<W> {
             }
             FaultKind::Restore => self.restore(down_us),
             FaultKind::BitFlip => self.damage(host),
-            // A group's time does not depend on correct wall clocks, so they may jump by as much as an hour.
-            FaultKind::ClockJump => {
-                self.world.hosts[host].clock.offset_ms = self.rng.pick(&[-3_600_000, -3_000, 0, 3_000, 3_600_000])
-            }
+            FaultKind::ClockJump => self.jump_clock(),
             _ => {
                 if self.leader() == Some(host) {
                     self.clients.only_read_at(self.rng.percent(60).then_some(host));
@@ -219,6 +216,16 @@ impl<W: Workload> ConsistentRun<W> {
             self.note_harm(Harm::Dies, stages);
         } else if kind == FaultKind::DiskFull {
             self.note_harm(Harm::HasFullDisk, stages);
+        }
+    }
+
+    /// An outage is counted by the clocks of a majority of the voters, and a sole voter has to trust its own. So one
+    /// host's clock jumps, by as much as an hour, where the groups have several voters.
+    fn jump_clock(&mut self) {
+        let offset_ms = self.rng.pick(&[-3_600_000, -3_000, 0, 3_000, 3_600_000]);
+        let setup = &self.world.setup;
+        if setup.nodes > 1 && setup.buckets.iter().all(|bucket| bucket.n > 1) {
+            self.world.hosts[setup.restored].clock.offset_ms = offset_ms;
         }
     }
 

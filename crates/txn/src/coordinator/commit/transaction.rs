@@ -284,7 +284,7 @@ impl Transaction {
             seed: link.random(),
             is_full: locks.is_full(),
             may_wait: link.now_ms() < self.waits_until_ms,
-            keeps_expired: locks.mode == LockMode::Passing,
+            is_unlogged: locks.mode == LockMode::Passing,
             ..link.state().context
         };
         let limits = &mut context.limits;

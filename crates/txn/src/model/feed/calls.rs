@@ -64,7 +64,7 @@ pub struct Opening {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct BackupPoint {
     pub revision: u64,
-    /// The group's time.
+    /// The group's running time, which leaves out its outages. The root has those.
     pub time_ms: u64,
     pub wall_ms: u64,
     /// The bucket's root record, which holds its counters.

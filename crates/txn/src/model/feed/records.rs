@@ -8,7 +8,7 @@ use crate::model::names::{self, Name};
 use crate::model::page::Range;
 
 /// ```text
-/// record:  0 | 'F' | place 0 | topic (8) | revision (8) | part (4)     version | group's time | wall clock | payload
+/// record:  0 | 'F' | place 0 | topic (8) | revision (8) | part (4)     version | running time | wall clock | payload
 /// topic:   0 | 'G' | place 0 | topic (8)                               version | floor | swept | [when it was closed]
 /// ```
 const VERSION: u8 = 1;
@@ -34,7 +34,7 @@ pub struct Position {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Record {
     pub position: Position,
-    /// The group's time when the record's job ran.
+    /// The group's running time, which leaves out its outages, when the record's job ran.
     pub time_ms: u64,
     /// The leader's wall-clock time when the record's job ran.
     pub wall_ms: u64,
@@ -57,7 +57,7 @@ pub struct TopicState {
     pub floor: u64,
     /// No record is left below this revision.
     pub(crate) swept: u64,
-    /// When the topic was closed, in the group's time. It takes no records since, and is deleted once all have expired.
+    /// When the topic was closed, in running time. It takes no records since, and is deleted once all have expired.
     pub(crate) closed_ms: Option<u64>,
 }
 
