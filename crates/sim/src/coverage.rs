@@ -307,6 +307,15 @@ impl Coverage {
         self.excuses.borrow_mut().insert(excuse);
     }
 
+    /// Counts an excuse if it applies, and returns whether it does. Ask only once the usual rule is broken.
+    #[must_use]
+    pub(crate) fn grants(&self, excuse: Excuse, applies: bool) -> bool {
+        if applies {
+            self.excuse(excuse);
+        }
+        applies
+    }
+
     /// All that the run has met, with the excuses that it has used.
     pub(crate) fn situations(&self) -> BTreeSet<Situation> {
         let mut situations = self.met.clone();

@@ -32,6 +32,48 @@ pub enum Excuse {
     FormerFallbackRestored,
     /// A reset of a counter or set is at a quorum on only one side of a move, so it need not last.
     ResetDuringMove,
+    /// Faults destroyed every copy of an acknowledged write.
+    AllCopiesLost,
+    /// So many replicas have lost a write that a read quorum may miss it.
+    QuorumMayMissWrite,
+    /// A copy of a key was lost after a write of it began, so the write may be at fewer nodes than have confirmed it.
+    LossSinceWrite,
+    /// A copy of a key was lost after a read of it began, so what the read has shown may be gone.
+    LossSinceRead,
+    /// A copy was lost after a `SET` or `DEL` began to read, so it may have replaced what no store shows any more.
+    LossSinceReadFirst,
+    /// A replica has lost the record of a `FLUSHDB`.
+    ClearLost,
+    /// A hint is dropped after a replica has confirmed its record, and then lost that.
+    ConfirmedHintLost,
+    /// A host on an old disk drops a hint, which may long have been delivered, deleted and collected.
+    OldDiskDropsHint,
+    /// A removed host drops a hint.
+    RemovedHostDropsHint,
+    /// A record is collected or folded while a host that has lost it still holds what it replaced.
+    LostCopyNotRegained,
+    /// A record is collected or folded while an old disk has what it replaced.
+    OldDiskHoldsReplaced,
+    /// A deleted value returns with the old disk of its only replica, which has nobody to ask.
+    OnlyReplicaRolledBack,
+    /// Nobody can tell what a damaged copy holds, so it counts as the right one.
+    DamagedCopy,
+    /// A context was pruned, so records no longer show which writes they hold or have replaced.
+    ContextPruned,
+    /// A read shows a copy that was cleaned up after a move while the answer was in flight.
+    CleanedUpDuringRead,
+    /// A read shows an `lww` put without an answer. Its timestamp is unknown, so any durable record counts for it.
+    UnansweredPutRead,
+    /// No record remembers that two versions are one request, so one of them outlasts the replacement of the other.
+    RequestIdLost,
+    /// A put was stamped again, or retried, after a write or a `FLUSHDB` that had replaced it.
+    StampedAgain,
+    /// A copy of a counter, a hash or a set was lost, so its calls need not have seen one another.
+    LossInMergedKey,
+    /// The share of a field went on without having heard that its hash had ended, so its earlier steps count again.
+    ShareOutlivesHash,
+    /// A client whose replies are compared with a model takes a new key, because a copy of its key was lost.
+    ModelledKeyLost,
     /// Faults destroyed every record that knew what a `SET` or `DEL` had replaced.
     ReplacementForgotten,
     /// A `SET` reads during a move, so it may replace what only the leaving replica holds.
@@ -80,7 +122,12 @@ impl Excuse {
     #[must_use]
     pub fn due_in(kind: RunKind) -> &'static [Self] {
         match kind {
-            RunKind::Available => &[Self::NodesHaveNotMet, Self::ReplacementForgotten],
+            RunKind::Available => &[
+                Self::NodesHaveNotMet,
+                Self::ReplacementForgotten,
+                Self::AllCopiesLost,
+                Self::ModelledKeyLost,
+            ],
             RunKind::Moves => &[
                 Self::BatchOutlastsGrowth,
                 Self::ReadFirstDuringMove,

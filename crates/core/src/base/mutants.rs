@@ -56,7 +56,7 @@ torc_txn::planted_bugs! {
     /// New fields of an expired hash hide all others up to the last `HDEL`.
     HashClearedUpToTombstone: Scenario("cleared_hashes::two_replicas_fill_an_expired_hash_again"),
     /// A delete in an `lww` bucket writes no tombstone for a key or a field that it has not found.
-    UnseenNotDeleted: Scenario("cleared_hashes::a_delete_misses_an_earlier_write"),
+    UnseenNotDeleted: Run("available") + Scenario("cleared_hashes::a_delete_misses_an_earlier_write"),
     /// New fields of an expired hash hide the old ones only up to its expiry, although one has a later clock.
     ExpiredFieldsUnscanned: Scenario("cleared_hashes::a_fast_clock_has_written_a_field"),
     /// The fields of an expired hash are cleared although its next life has arrived since its head was read.
@@ -249,6 +249,8 @@ torc_txn::planted_bugs! {
     HintDroppedWhenSent: Run("available"),
     /// A hint that a newer write has changed is dropped when the older one is delivered.
     NewerHintDropped: Run("available"),
+    /// A replica that rebuilds after a loss confirms a hint without merging it, if it has the record again.
+    RebuiltRecordSkipsHint: Run("available"),
     /// Tombstones are collected although what was read before the delete may still be in flight.
     GcEarly: OldRun("overtaken-writes") + Scenario("tombstones::a_tombstone_reaches_a_replica_late"),
     /// Tombstones are collected although a node keeps an older hint for a replica.
@@ -271,6 +273,8 @@ torc_txn::planted_bugs! {
     ExpiryDecidedLocally: OldRun("tombstone-gc") + Scenario("tombstones::a_tombstone_reaches_a_replica_late"),
     /// A node on an older disk keeps what the other replicas have collected.
     NoQuarantine: Run("tombstone-gc"),
+    /// A node on an old disk removes no records of `lww` buckets.
+    OldLwwRecordsStay: Run("tombstone-gc"),
     /// What a fallback has stamped counts before it is durable there.
     FallbackCountsUndurable: Run("available"),
     /// Pruning drops the entries of live siblings too.

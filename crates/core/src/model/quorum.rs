@@ -590,7 +590,7 @@ mod tests {
         assert_eq!(tally.verdict(), Verdict::Unreachable);
     }
 
-    /// The replicas are the nodes 0 to 2, of which `away` have failed. Node m shares its machine with 10 + m and 20 + m.
+    /// The replicas are the nodes 0 to 2, of which `away` have failed. Node m shares a machine with 10 + m and 20 + m.
     fn with_fallbacks(w: u8, away: &[usize], fallbacks: &[u32]) -> Tally {
         let replicas = replicas(&[0, 0, 0]);
         let mut tally = Tally::new(&replicas, Need::Any(w));

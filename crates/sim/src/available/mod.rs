@@ -315,11 +315,11 @@ impl AvailableRun {
                 r: n,
                 shown: shown.clone(),
             };
-            clearing::check_read(&self.history, key, &read)?;
+            clearing::check_read(&self.history, key, &read, &self.world)?;
             outcomes::check(&self.history, key, shown)?;
             expiry::check(&self.history, key, shown, &self.world)?;
-            durability::check(&self.history, key, shown, self.world.now_us)?;
-            resurrection::check(&self.history, key, shown)?;
+            durability::check(&self.history, key, shown, &self.world)?;
+            resurrection::check(&self.history, key, shown, &self.world)?;
             request_ids::check_end(&self.history, key, shown)?;
         }
         for id in 0..self.history.puts.len() {

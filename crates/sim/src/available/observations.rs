@@ -95,10 +95,11 @@ impl AvailableRun {
             } => {
                 for (name, record) in &before {
                     if self.world.believed(host, name) != Some(record) {
-                        self.redis.on_lost(name);
+                        self.redis.on_lost(name, &self.world);
                         self.hot_key.on_lost(name, &mut self.world);
                     }
                 }
+                hints.iter().for_each(|name| self.redis.on_lost(name, &self.world));
                 self.history.on_lost(host, &before, loss, &self.world);
                 self.history.on_hints_lost(&hints, &self.world);
                 self.merging.history.follow_losses(&self.history, &self.world);
@@ -106,6 +107,7 @@ impl AvailableRun {
             }
             Observation::Destroyed(host, records) => {
                 for (name, record) in records {
+                    self.redis.on_lost(&name, &self.world);
                     if let Some(key) = self.history.key_of(&name) {
                         self.history.keys[key].destroyed.push(GoneCopy { host, record });
                     }
@@ -140,7 +142,7 @@ impl AvailableRun {
         if this.node.as_ref().is_some_and(Node::is_settling) || (this.has_old_disk && is_clearing) {
             // The host has found that its disk is an older copy, and has set the record aside. To that host, and so to
             // the cluster, it is lost.
-            self.redis.on_lost(&name);
+            self.redis.on_lost(&name, &self.world);
             self.hot_key.on_lost(&name, &mut self.world);
             let before = Records::from([(name, record)]);
             self.history.on_lost(host, &before, LossKind::Known, &self.world);

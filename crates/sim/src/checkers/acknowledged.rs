@@ -38,10 +38,25 @@ pub(crate) fn check(
     world: &World,
 ) -> Result<(), Violation> {
     let put = &history.puts[id];
-    let key = &history.keys[put.key];
-    if key.lost_at_us.is_some_and(|at| at >= put.started_us) {
-        return Ok(());
+    let has_loss = history.keys[put.key].has_loss_since(put.started_us);
+    match check_copies(history, id, asked, part, world) {
+        Err(_) if world.coverage.grants(Excuse::LossSinceWrite, has_loss) => Ok(()),
+        // A put that was replaced, and whose dot (version id) was pruned from the record's causal context before its
+        // client got the answer, can't be found any more.
+        Err(_) if world.coverage.grants(Excuse::ContextPruned, history.was_pruned(id)) => Ok(()),
+        verdict => verdict,
     }
+}
+
+fn check_copies(
+    history: &History,
+    id: PutId,
+    asked: usize,
+    part: Option<BatchPart<'_>>,
+    world: &World,
+) -> Result<(), Violation> {
+    let put = &history.puts[id];
+    let key = &history.keys[put.key];
     let held = |replica: usize| {
         let disk = &world.hosts[replica].disk;
         // A removed replica may confirm a put, and be destroyed before the client has its answer.
@@ -50,13 +65,9 @@ pub(crate) fn check(
             world.coverage.excuse(Excuse::RemovedReplicaDestroyed);
             return true;
         }
-        disk.is_damaged(&key.name) || history.holds(id, world.vouched_for(replica, &key.name).map(AsRef::as_ref))
+        history.holds(id, world.vouched_for(replica, &key.name).map(AsRef::as_ref))
+            || world.coverage.grants(Excuse::DamagedCopy, disk.is_damaged(&key.name))
     };
-    // A put that was replaced, and whose dot (version id) was pruned from the record's causal context before its client
-    // got the answer, can't be found any more.
-    if history.was_pruned(id) {
-        return Ok(());
-    }
     let dcs = world.setup.dcs;
     // Any replica that took part would have refused an old ring. If only fallbacks did, nobody could tell the node that
     // the key has more replicas now.

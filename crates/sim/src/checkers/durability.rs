@@ -3,22 +3,27 @@
 //! last-write-wins bucket (a *register*), it is replaced by one with a greater timestamp.
 
 use crate::checkers::{Violation, clearing};
+use crate::excuses::Excuse;
 use crate::history::History;
 use crate::history::contexts::clock_of;
 use crate::history::puts::{KeyId, PutHistory, PutId, WriteFate};
 use crate::history::reads::Shown;
+use crate::world::World;
 
 /// Judges what a read of a key showed at the end of the run.
-pub(crate) fn check(history: &History, key: KeyId, shown: &Shown, now_us: u64) -> Result<(), Violation> {
+pub(crate) fn check(history: &History, key: KeyId, shown: &Shown, world: &World) -> Result<(), Violation> {
     for &id in &history.keys[key].puts {
         let put = &history.puts[id];
-        if put.fate != WriteFate::Acknowledged || put.is_void {
+        if put.fate != WriteFate::Acknowledged {
             continue;
         }
-        if history.keys[key].keeps_siblings() {
-            check_sibling(history, id, shown, now_us)?;
+        let verdict = if history.keys[key].keeps_siblings() {
+            check_sibling(history, id, shown, world.now_us)
         } else {
-            check_register(history, id, shown, now_us)?;
+            check_register(history, id, shown, world)
+        };
+        if verdict.is_err() && !put.may_be_gone(&world.coverage) {
+            return verdict;
         }
     }
     Ok(())
@@ -39,7 +44,7 @@ fn check_sibling(history: &History, id: PutId, shown: &Shown, now_us: u64) -> Re
     )
 }
 
-fn check_register(history: &History, id: PutId, shown: &Shown, now_us: u64) -> Result<(), Violation> {
+fn check_register(history: &History, id: PutId, shown: &Shown, world: &World) -> Result<(), Violation> {
     let put = &history.puts[id];
     let key = &history.keys[put.key];
     let stands = shown.context.as_ref().and_then(clock_of);
@@ -65,7 +70,7 @@ fn check_register(history: &History, id: PutId, shown: &Shown, now_us: u64) -> R
             && other.strict
             && put.strict
             && key.is_synced()
-            && key.lost_at_us.is_none()
+            && !(world.coverage).grants(Excuse::LossSinceWrite, key.has_loss_since(other.started_us))
     };
     if let Some(&winner) = shown.puts.first() {
         if must_lose(&history.puts[winner]) {
@@ -81,8 +86,8 @@ fn check_register(history: &History, id: PutId, shown: &Shown, now_us: u64) -> R
     }
     let may_be_deleted = put.is_delete
         || others().any(|other| other.is_delete && other.may_exist() && !must_lose(other))
-        || others().any(|other| other.may_have_expired(now_us) && other.may_exist())
-        || clearing::may_be_cleared(history, id);
+        || others().any(|other| other.may_have_expired(world.now_us) && other.may_exist())
+        || clearing::may_be_cleared(history, id, world);
     if may_be_deleted {
         return Ok(());
     }

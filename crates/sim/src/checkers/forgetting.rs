@@ -12,6 +12,7 @@ use torc_core::model::causality::{Context, Dot, Payload, Record, SiblingsRecord}
 use torc_core::node::Node;
 
 use crate::checkers::Violation;
+use crate::checkers::tombstone_gc::{may_hold_replaced, may_keep_replaced};
 use crate::history::History;
 use crate::history::contexts::{covers, short};
 use crate::history::puts::KeyId;
@@ -98,10 +99,6 @@ fn check_folded(
             return Violation::new("forgetting", words);
         }
     }
-    // A disk that lied, or was lost, may hold anything that its host has not found out about yet.
-    if key.lost_at_us.is_some() || key.is_pruned() {
-        return Ok(());
-    }
     let revives = |record: &Record| match record {
         Record::Siblings(old) => old
             .siblings
@@ -109,9 +106,10 @@ fn check_folded(
             .any(|(dot, version)| gone.contains(&dot.actor) && matches!(version.payload, Payload::Value(_))),
         Record::Lww(_) => false,
     };
-    let readable = |replica: &&usize| !world.hosts[**replica].disk.is_damaged(&key.name);
-    for &replica in key.replicas.iter().filter(readable) {
-        if let Some(held) = world.current(replica, &key.name).filter(|held| revives(held)) {
+    for &replica in &key.replicas {
+        if let Some(held) = world.current(replica, &key.name).filter(|held| revives(held))
+            && !may_hold_replaced(key, replica, held, world)
+        {
             let words = format!(
                 "host {host} has forgotten {gone:?} of {:?}, of which replica {replica} still holds {held:?}",
                 key.name
@@ -120,7 +118,9 @@ fn check_folded(
         }
     }
     for &keeper in &key.fallbacks {
-        if let Some(kept) = world.kept(keeper, &key.name).find(|kept| revives(kept)) {
+        if let Some(kept) = world.kept(keeper, &key.name).find(|kept| revives(kept))
+            && !may_keep_replaced(key, keeper, world)
+        {
             let words = format!(
                 "host {host} has forgotten {gone:?} of {:?}, of which host {keeper} still keeps {kept:?} for a replica",
                 key.name

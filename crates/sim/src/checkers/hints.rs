@@ -2,13 +2,13 @@
 //! only when that replica holds the record, and a write quorum (w) of replicas do. When all nodes are back, no hint is
 //! left.
 
-use std::sync::Arc;
-
 use torc_core::model::causality::Record;
 use torc_core::model::storage::HintMemory;
 
 use crate::checkers::Violation;
+use crate::excuses::Excuse;
 use crate::history::History;
+use crate::history::keys::includes;
 use crate::world::World;
 use crate::world::data_centres::answers_of;
 
@@ -23,36 +23,50 @@ pub(crate) fn check_delivered(
         return Ok(());
     };
     let key = &history.keys[key];
-    // A replica can't show what it has lost since it confirmed it, or what was pruned from its causal context. And a
-    // host whose disk was replaced by an older copy rightly drops the hints that it finds there: they may long have
-    // been delivered, deleted and collected.
-    if key.lost_at_us.is_some() || key.is_pruned() || world.hosts[host].has_old_disk || world.is_removed(host) {
-        return Ok(());
-    }
-    let holds = |replica: usize| {
-        let is_damaged = world.hosts[replica].disk.is_damaged(&key.name);
-        is_damaged
-            || world
-                .believed(replica, &key.name)
-                .is_some_and(|held| covers(held, &hint.record))
-    };
+    let has_hint = |record: &Record| includes(record, &hint.record);
+    let holds = |host: usize| world.believed(host, &key.name).is_some_and(|held| has_hint(held));
     let replica = world.index_of(hint.replica);
-    let holders = key.replicas.iter().filter(|&&replica| holds(replica)).count();
-    // A node that has stopped being a replica since the hint was stored need not hold the record.
-    let is_served = holds(replica) || !key.replicas.contains(&replica) || world.is_removed(replica);
     let living = key
         .replicas
         .iter()
         .filter(|replica| !world.is_removed(**replica))
         .count();
     let w = answers_of(key.bucket.w, key.replicas.len() as u8).min(living as u8);
-    if is_served && holders >= usize::from(w) {
+    let suffice = |holders: &[usize]| {
+        // A node that has stopped being a replica since the hint was stored need not hold the record.
+        let is_served = holders.contains(&replica) || !key.replicas.contains(&replica) || world.is_removed(replica);
+        is_served && holders.len() >= usize::from(w)
+    };
+    let holders = Vec::from_iter(key.replicas.iter().copied().filter(|host| holds(*host)));
+    if suffice(&holders) {
+        return Ok(());
+    }
+    let with = |counts: &dyn Fn(usize) -> bool| {
+        Vec::from_iter((0..world.hosts.len()).filter(|host| holders.contains(host) || counts(*host)))
+    };
+    let is_damaged = |host: usize| key.replicas.contains(&host) && world.hosts[host].disk.is_damaged(&key.name);
+    let has_lost = |host: usize| {
+        let destroyed = key.destroyed.iter().filter(|copy| copy.host == host);
+        let removed = world.vouched_for(host, &key.name).filter(|_| world.is_removed(host));
+        let removed = destroyed.map(|copy| &copy.record).chain(removed).map(AsRef::as_ref);
+        key.lost_by(host).chain(removed).any(has_hint)
+    };
+    let coverage = &world.coverage;
+    if coverage.grants(Excuse::DamagedCopy, suffice(&with(&is_damaged)))
+        || coverage.grants(
+            Excuse::ConfirmedHintLost,
+            suffice(&with(&|host| is_damaged(host) || has_lost(host))),
+        )
+        || coverage.grants(Excuse::ContextPruned, key.is_pruned())
+        || coverage.grants(Excuse::OldDiskDropsHint, world.hosts[host].has_old_disk)
+        || coverage.grants(Excuse::RemovedHostDropsHint, world.is_removed(host))
+    {
         return Ok(());
     }
     Violation::new(
         "hints",
         format!(
-            "host {host} dropped its hint of {:?} for host {replica}, which {} it; {holders} replicas do, w={w}",
+            "host {host} dropped its hint of {:?} for host {replica}, which {} it; the replicas {holders:?} do, w={w}",
             key.name,
             if holds(replica) { "holds" } else { "does not hold" }
         ),
@@ -74,10 +88,4 @@ pub(crate) fn check_rest(world: &World) -> Result<(), Violation> {
         }
     }
     Ok(())
-}
-
-/// True if a merge with the hint's record changes nothing.
-fn covers(held: &Arc<Record>, hinted: &Arc<Record>) -> bool {
-    let mut merged = (**held).clone();
-    merged.merge(hinted).is_ok() && merged == **held
 }

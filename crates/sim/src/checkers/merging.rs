@@ -18,21 +18,22 @@ use torc_core::model::keyspace::KeyKind;
 use torc_core::model::quorum::QuorumSize;
 
 use crate::checkers::Violation;
+use crate::coverage::Coverage;
+use crate::excuses::Excuse;
 use crate::history::keys::KeyHistory;
 use crate::history::merging::{Act, Addition, Call, Form, MergedKey, MergingHistory, amount, has};
 use crate::history::puts::WriteFate;
 use crate::setup::FaultKind;
 use crate::setup::merging::MergingPlan;
 use crate::world::World;
-use crate::world::clock::EPOCH_MS;
+use crate::world::clock::{DRIFT_MS_MAX, EPOCH_MS};
 use crate::world::data_centres::{self, dc_of};
 
-/// How far clocks drift apart in the longest run, in milliseconds.
-const DRIFT_MS_MAX: u64 = 1_000;
 /// How far off a clock may be after it has jumped several times, in milliseconds.
 const JUMP_MS_MAX: u64 = 24 * 3_600_000;
 
 /// Judges what reads show of one key.
+#[derive(Clone, Copy)]
 pub(crate) struct KeyChecker<'a> {
     calls: &'a [Call],
     key: &'a MergedKey,
@@ -41,6 +42,9 @@ pub(crate) struct KeyChecker<'a> {
     w_overlaps: [[bool; 2]; 2],
     /// How far any clock, hybrid ones too, may be from the true time, in milliseconds.
     clock_error_ms: u64,
+    coverage: &'a Coverage,
+    /// When a copy of one of the key's records was last lost, in microseconds.
+    lost_at_us: Option<u64>,
     /// A copy of the head was lost, so an expiry that it had replaced may be back.
     has_lost_head: bool,
     /// Some writes of the run may follow timestamps alone, and some may follow observed removes.
@@ -50,7 +54,7 @@ pub(crate) struct KeyChecker<'a> {
 }
 
 impl<'a> KeyChecker<'a> {
-    pub(crate) fn new(history: &'a MergingHistory, key: usize, head: &KeyHistory, world: &World) -> Self {
+    pub(crate) fn new(history: &'a MergingHistory, key: usize, head: &KeyHistory, world: &'a World) -> Self {
         let plan: MergingPlan = world.setup.merging.expect("the run is about merging");
         let (r, w) = plan.quorums.unwrap_or((head.bucket.r, head.bucket.w));
         let table = |size| {
@@ -64,6 +68,8 @@ impl<'a> KeyChecker<'a> {
             r_overlaps: table(r),
             w_overlaps: table(w),
             clock_error_ms: world.setup.skew_ms_max + if has_jumps { JUMP_MS_MAX } else { DRIFT_MS_MAX },
+            coverage: &world.coverage,
+            lost_at_us: history.keys[key].lost_at_us,
             has_lost_head: head.lost_at_us.is_some(),
             has_timed: !world.setup.observes_throughout(),
             has_observed: world.setup.observes_throughout() || world.setup.releases.upgrade_at_us.is_some(),
@@ -74,6 +80,19 @@ impl<'a> KeyChecker<'a> {
     /// Judges what a read shows of a cell: its total, or any number for a member. An increment's reply is a read too.
     /// Without a call, all replicas were read at rest.
     pub(crate) fn check(&self, cell: usize, read: Option<&Call>, shown: Option<i128>) -> Result<(), Violation> {
+        self.judge(cell, read, shown)?;
+        let without_losses = Self {
+            lost_at_us: None,
+            has_lost_head: false,
+            ..*self
+        };
+        if self.lost_at_us.is_some() && without_losses.judge(cell, read, shown).is_err() {
+            self.coverage.excuse(Excuse::LossInMergedKey);
+        }
+        Ok(())
+    }
+
+    fn judge(&self, cell: usize, read: Option<&Call>, shown: Option<i128>) -> Result<(), Violation> {
         let additions = &self.key.cells[cell].additions;
         let is_owed = |addition: &Addition| self.is_owed(cell, addition, read);
         let may_show = |addition: &Addition| self.may_show(cell, addition, read);
@@ -118,9 +137,9 @@ impl<'a> KeyChecker<'a> {
         let may_be_replaced = self.has_observed && self.key.kind == KeyKind::Set;
         self.is_read(added, read)
             && !matches!(added.act, Act::Import(_))
-            && !addition.is_void
             && !may_be_taken(addition)
             && (!may_be_replaced || !self.key.cells[cell].additions.iter().any(is_replaced))
+            && !self.coverage.grants(Excuse::AllCopiesLost, addition.is_void)
     }
 
     fn may_show(&self, cell: usize, addition: &Addition, read: Option<&Call>) -> bool {
@@ -132,12 +151,12 @@ impl<'a> KeyChecker<'a> {
             _ => is_reset_of(cell, reset),
         };
         let is_taken = self.writes().any(|reset| {
-            let is_kept = self.key.lost_at_us < Some(reset.sent_us);
+            let is_kept = self.lost_at_us < Some(reset.sent_us);
             self.sees(reset, added)
                 && self.is_read(reset, read)
                 && is_kept
                 && takes(reset)
-                && !self.may_count_on(cell, addition, reset)
+                && !(self.coverage).grants(Excuse::ShareOutlivesHash, self.may_count_on(cell, addition, reset))
         });
         added.fate != WriteFate::NotApplied && !is_taken && !(is_buried && read.is_none())
     }
@@ -239,7 +258,7 @@ impl<'a> KeyChecker<'a> {
                 && self.sees(later, setter)
                 && self.is_read(later, read)
                 && self.writes().all(|other| is_early(other) || self.sees(other, later))
-                && self.key.lost_at_us < Some(setter.sent_us)
+                && self.lost_at_us < Some(setter.sent_us)
         };
         self.may_have_passed(at, self.now_us) && !self.writes().any(cancels)
     }
@@ -293,7 +312,7 @@ impl<'a> KeyChecker<'a> {
         is_met
             && earlier.fate == WriteFate::Acknowledged
             && earlier.ended_us < later.sent_us
-            && self.key.lost_at_us < Some(earlier.sent_us)
+            && self.lost_at_us < Some(earlier.sent_us)
     }
 
     fn may_have_passed(&self, at: Wall, true_us: u64) -> bool {

@@ -14,8 +14,7 @@ pub(crate) fn check(history: &History, key: KeyId, world: &World) -> Result<(), 
     for &id in &key.puts {
         let put = &history.puts[id];
         let is_at_replicas = put.strict || world.setup.is_about_the_ring();
-        let is_unharmed = key.lost_at_us.is_none_or(|at| at < put.started_us) && !put.is_void;
-        if put.fate != WriteFate::Acknowledged || !is_at_replicas || !is_unharmed || history.was_pruned(id) {
+        if put.fate != WriteFate::Acknowledged || !is_at_replicas || put.is_collected {
             continue;
         }
         // The change that moved the key may also have removed one of its replicas from the cluster. The history learns
@@ -29,9 +28,11 @@ pub(crate) fn check(history: &History, key: KeyId, world: &World) -> Result<(), 
         }
         let holders = history.holders(id, world).len() + removed_holders;
         let stays = |replica: &&usize| world.hosts[**replica].standing == Standing::Wanted;
-        if holders
-            < usize::from(data_centres::least(put.size, &key.replicas, world.setup.dcs))
-                .min(key.replicas.iter().filter(stays).count())
+        let w = usize::from(data_centres::least(put.size, &key.replicas, world.setup.dcs));
+        if holders < w.min(key.replicas.iter().filter(stays).count())
+            && !put.may_be_gone(&world.coverage)
+            && !(world.coverage).grants(Excuse::LossSinceWrite, key.has_loss_since(put.started_us))
+            && !world.coverage.grants(Excuse::ContextPruned, history.was_pruned(id))
         {
             let words = format!(
                 "put {id} of {:?} was acknowledged at w={}, and of its replicas {:?} only {holders} hold it",

@@ -5,10 +5,12 @@
 use torc_core::base::time::Hlc;
 
 use crate::checkers::Violation;
+use crate::excuses::Excuse;
 use crate::history::History;
 use crate::history::contexts::clock_of;
 use crate::history::puts::{KeyId, PutId, WriteFate};
 use crate::history::reads::Shown;
+use crate::world::World;
 
 /// A strict read that was answered.
 #[derive(Clone, Debug)]
@@ -36,8 +38,9 @@ pub(crate) fn check(
     key: KeyId,
     read: StrictRead,
     earlier: &mut Vec<StrictRead>,
+    world: &World,
 ) -> Result<(), Violation> {
-    check_puts(history, key, &read)?;
+    check_puts(history, key, &read, world)?;
     let info = &history.keys[key];
     if info.keeps_siblings() {
         // An earlier read no longer matters once all that it showed has been replaced.
@@ -49,12 +52,13 @@ pub(crate) fn check(
         key,
         &read,
         &earlier[if info.keeps_siblings() { 0 } else { place }..],
+        world,
     )?;
     earlier.insert(place, read);
     Ok(())
 }
 
-fn check_puts(history: &History, key: KeyId, read: &StrictRead) -> Result<(), Violation> {
+fn check_puts(history: &History, key: KeyId, read: &StrictRead, world: &World) -> Result<(), Violation> {
     let info = &history.keys[key];
     let later = info.lookup.by_clock.range((read.clock(), 0)..).map(|put| &put.1);
     for &id in info.lookup.standing.iter().chain(later) {
@@ -62,9 +66,8 @@ fn check_puts(history: &History, key: KeyId, read: &StrictRead) -> Result<(), Vi
         let is_promised = put.fate == WriteFate::Acknowledged
             && put.strict
             && put.ended_us < read.started_us
-            && put.w + read.r > info.n
-            && !put.is_quorum_void;
-        if is_promised && !sees(history, key, id, read) {
+            && put.w + read.r > info.n;
+        if is_promised && !sees(history, key, id, read) && !put.may_be_missed(&world.coverage) {
             return Violation::new(
                 "quorums",
                 format!(
@@ -77,22 +80,24 @@ fn check_puts(history: &History, key: KeyId, read: &StrictRead) -> Result<(), Vi
     Ok(())
 }
 
-fn check_reads(history: &History, key: KeyId, read: &StrictRead, earlier: &[StrictRead]) -> Result<(), Violation> {
+fn check_reads(
+    history: &History,
+    key: KeyId,
+    read: &StrictRead,
+    earlier: &[StrictRead],
+    world: &World,
+) -> Result<(), Violation> {
     let info = &history.keys[key];
     for before in earlier
         .iter()
         .filter(|before| before.ended_us < read.started_us && before.r <= read.r)
     {
-        // No read can show what was lost between the two.
-        if info.lost_at_us.is_some_and(|at| at >= before.started_us) {
-            continue;
-        }
         let has_fallen = if info.keeps_siblings() {
             before.shown.puts.iter().any(|&id| !sees(history, key, id, read))
         } else {
             read.clock() < before.clock()
         };
-        if has_fallen {
+        if has_fallen && !(world.coverage).grants(Excuse::LossSinceRead, info.has_loss_since(before.started_us)) {
             return Violation::new(
                 "quorums",
                 format!(

@@ -52,7 +52,7 @@ impl Stamps {
                         }
                         let since_us = history.puts[id].started_us;
                         let stamp = history.stamp_of(key, record, since_us, world);
-                        check_stamped(history, id, stamp)?;
+                        check_stamped(history, id, stamp, world)?;
                     }
                 }
                 Some(_) => {}
@@ -69,7 +69,7 @@ impl Stamps {
 }
 
 /// Judges a put that was just acknowledged. If it is a delete, its answer tells which tombstone it has stamped.
-pub(crate) fn check_answered(history: &mut History, id: PutId) -> Result<(), Violation> {
+pub(crate) fn check_answered(history: &mut History, id: PutId, world: &World) -> Result<(), Violation> {
     let put = &history.puts[id];
     if !put.is_delete {
         return Ok(());
@@ -80,13 +80,13 @@ pub(crate) fn check_answered(history: &mut History, id: PutId) -> Result<(), Vio
         if let Some(stamp) = history.unclaimed.remove(&(key, dot))
             && reads_first
         {
-            check_stamped(history, id, stamp)?;
+            check_stamped(history, id, stamp, world)?;
         }
     }
     Ok(())
 }
 
-fn check_stamped(history: &mut History, id: PutId, stamp: Stamp) -> Result<(), Violation> {
+fn check_stamped(history: &mut History, id: PutId, stamp: Stamp, world: &World) -> Result<(), Violation> {
     history.found(id, &stamp.found);
     let put = &history.puts[id];
     let key = &history.keys[put.key];
@@ -97,18 +97,19 @@ fn check_stamped(history: &mut History, id: PutId, stamp: Stamp) -> Result<(), V
             && before.strict
             && before.ended_us < put.started_us
             && before.w + r > key.n
-            && !before.is_quorum_void
-            && !history.was_pruned(other)
+            && put.strict
+            && !before.may_be_missed(&world.coverage)
+            && !world.coverage.grants(Excuse::ContextPruned, history.was_pruned(other))
     };
     let missed = stamp.others.iter().find(|&&other| is_owed(other));
     match missed {
-        Some(missed) if put.strict => Violation::new(
+        Some(missed) => Violation::new(
             "reading first",
             format!(
                 "put {id} of {:?} read first at r={r} and did not find put {missed}, acknowledged before at w={}, n={}",
                 key.name, history.puts[*missed].w, key.n
             ),
         ),
-        Some(_) | None => Ok(()),
+        None => Ok(()),
     }
 }

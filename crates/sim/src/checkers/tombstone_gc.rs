@@ -11,6 +11,7 @@ use crate::checkers::Violation;
 use crate::excuses::Excuse;
 use crate::history::History;
 use crate::history::contexts::covers;
+use crate::history::keys::{KeyHistory, includes};
 use crate::world::World;
 use crate::world::clock::EPOCH_MS;
 
@@ -51,15 +52,11 @@ pub(crate) fn check_removed(
             format!("host {host} forgets {name:?}, which is not dead: {record:?}"),
         );
     }
-    // A disk that lied, or was lost, may hold anything that its host has not found out about yet.
-    if key.lost_at_us.is_some() || key.is_pruned() {
-        return Ok(());
-    }
     // All hosts count, since one may be copying the partition, or have yet to clean it up.
     for replica in (0..world.hosts.len()).filter(|other| !world.is_removed(*other)) {
         if let Some(held) = world.current(replica, name)
-            && !world.hosts[replica].disk.is_damaged(name)
             && would_revive(held, record)
+            && !may_hold_replaced(key, replica, held, world)
         {
             if is_restored_at_former_replica(replica, name, world) {
                 world.coverage.excuse(Excuse::FormerReplicaRestored);
@@ -72,7 +69,9 @@ pub(crate) fn check_removed(
         }
     }
     for &keeper in &key.fallbacks {
-        if let Some(kept) = world.kept(keeper, name).find(|kept| would_revive(kept, record)) {
+        if let Some(kept) = world.kept(keeper, name).find(|kept| would_revive(kept, record))
+            && !may_keep_replaced(key, keeper, world)
+        {
             if is_restored_at_former_fallback(keeper, name, world) {
                 world.coverage.excuse(Excuse::FormerFallbackRestored);
                 continue;
@@ -84,6 +83,25 @@ pub(crate) fn check_removed(
         }
     }
     Ok(())
+}
+
+/// True if something excuses that a host's record has a value whose replacement all replicas have confirmed.
+pub(super) fn may_hold_replaced(key: &KeyHistory, host: usize, held: &Record, world: &World) -> bool {
+    let this = &world.hosts[host];
+    let is_behind = key.lost_by(host).any(|lost| !includes(held, lost));
+    let is_revived = key.lost_at_us.is_some() && this.revived.contains(&key.name);
+    let coverage = &world.coverage;
+    coverage.grants(Excuse::DamagedCopy, this.disk.is_damaged(&key.name))
+        || coverage.grants(Excuse::ContextPruned, key.is_pruned())
+        || coverage.grants(Excuse::LostCopyNotRegained, is_behind)
+        || coverage.grants(Excuse::OldDiskHoldsReplaced, is_revived)
+}
+
+/// As [`may_hold_replaced`], for a hint.
+pub(super) fn may_keep_replaced(key: &KeyHistory, host: usize, world: &World) -> bool {
+    let is_revived = key.lost_at_us.is_some() && world.hosts[host].has_old_disk;
+    let coverage = &world.coverage;
+    coverage.grants(Excuse::ContextPruned, key.is_pruned()) || coverage.grants(Excuse::OldDiskHoldsReplaced, is_revived)
 }
 
 /// True if a host that has left the partition holds this record only because its old disk was restored, and has yet

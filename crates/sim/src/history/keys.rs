@@ -36,6 +36,12 @@ pub(crate) struct KeyHistory {
     pub lookup: Lookup,
     /// When a replica or a fallback last lost a copy of it, in microseconds.
     pub lost_at_us: Option<u64>,
+    /// The copies that hosts have lost.
+    pub lost: Vec<GoneCopy>,
+    /// In an lww bucket: the puts that tombstone GC has seen replaced, each with the clock of the replaced version.
+    pub buried: BTreeSet<(PutId, u64)>,
+    /// Those that were buried when the disk of the key's only replica went back in time.
+    pub unburied: BTreeSet<(PutId, u64)>,
     /// The copies that hosts have deleted because they were no replicas.
     pub cleared_out: Vec<CleanedUp>,
     /// The hints for removed replicas that their hosts have delivered to the other replicas.
@@ -63,7 +69,7 @@ pub(crate) struct CleanedUp {
     pub record: Arc<Record>,
 }
 
-/// A record that `host` held durably, and has given up after a removal.
+/// A record that `host` held durably, and has lost, or given up after a removal.
 #[derive(Debug)]
 pub(crate) struct GoneCopy {
     pub host: usize,
@@ -71,6 +77,18 @@ pub(crate) struct GoneCopy {
 }
 
 impl KeyHistory {
+    /// True if a copy was lost at this time or later.
+    #[must_use]
+    pub(crate) fn has_loss_since(&self, us: u64) -> bool {
+        self.lost_at_us.is_some_and(|at| at >= us)
+    }
+
+    /// The records that a host has lost.
+    pub(crate) fn lost_by(&self, host: usize) -> impl Iterator<Item = &Record> {
+        let copies = self.lost.iter().filter(move |copy| copy.host == host);
+        copies.map(|copy| &*copy.record)
+    }
+
     /// True if some host has pruned its context.
     #[must_use]
     pub(crate) fn is_pruned(&self) -> bool {
@@ -87,4 +105,11 @@ impl KeyHistory {
     pub(crate) fn keeps_siblings(&self) -> bool {
         self.bucket.conflict == Conflict::Siblings
     }
+}
+
+/// True if a merge of `part` into `whole` changes nothing.
+#[must_use]
+pub(crate) fn includes(whole: &Record, part: &Record) -> bool {
+    let mut merged = whole.clone();
+    merged.merge(part).is_ok() && merged == *whole
 }

@@ -2,12 +2,14 @@
 //! out which promises end with them. A put is *void* once every copy of it is gone, and *quorum-void* once a read
 //! quorum may miss it.
 
+use std::sync::Arc;
+
 use torc_core::model::bucket::StorageClass;
 use torc_core::model::causality::Record;
 use torc_core::model::key::RecordKey;
 
 use crate::history::History;
-use crate::history::keys::KeyHistory;
+use crate::history::keys::{GoneCopy, KeyHistory};
 use crate::history::puts::{KeyId, PutId, WriteFate};
 use crate::world::World;
 use crate::world::image::Records;
@@ -18,7 +20,14 @@ impl History {
     pub(crate) fn on_lost(&mut self, host: usize, before: &Records, loss: LossKind, world: &World) {
         for (name, record) in before {
             let after = world.believed(host, name);
-            if after == Some(record) || !world.takes_writes(host, name) {
+            if after == Some(record) {
+                continue;
+            }
+            if let Some(key) = self.key_of(name) {
+                let record = Arc::clone(record);
+                self.keys[key].lost.push(GoneCopy { host, record });
+            }
+            if !world.takes_writes(host, name) {
                 continue;
             }
             if name.is_partition_head() {
@@ -85,6 +94,7 @@ impl History {
     fn on_rolled_back(&mut self, host: usize, world: &World) {
         for key in self.keys.iter_mut().filter(|key| key.replicas == [host]) {
             key.lost_at_us = Some(world.now_us);
+            key.unburied.append(&mut key.buried);
             for &id in &key.puts {
                 self.puts[id].is_collected = false;
             }

@@ -88,6 +88,9 @@ impl History {
             puts: Vec::new(),
             lookup: Lookup::default(),
             lost_at_us: None,
+            lost: Vec::new(),
+            buried: BTreeSet::new(),
+            unburied: BTreeSet::new(),
             cleared_out: Vec::new(),
             handed_over: Vec::new(),
             destroyed: Vec::new(),
@@ -135,7 +138,7 @@ impl History {
         let dots = own_dots(put.sent.as_ref(), &answer);
         put.answers.push(answer);
         let key = &self.keys[put.key];
-        put.is_quorum_void |= key.lost_at_us.is_some_and(|at| at >= put.started_us);
+        put.is_quorum_void |= key.has_loss_since(put.started_us);
         dots.into_iter().for_each(|dot| self.name(id, dot));
         self.file(id);
         self.void_if_gone(id, world);
@@ -166,6 +169,10 @@ impl History {
     pub(crate) fn on_collected(&mut self, name: &RecordKey, record: &Record) {
         let Some(key) = self.key_of(name) else { return };
         for id in self.keys[key].puts.clone() {
+            if let Some(record) = record.as_lww() {
+                let replaced = self.puts[id].timestamps.range(..LwwRank::of(record.timestamp));
+                self.keys[key].buried.extend(replaced.map(|rank| (id, rank.clock)));
+            }
             if self.holds(id, Some(record)) {
                 let put = &mut self.puts[id];
                 put.is_collected = true;

@@ -8,6 +8,8 @@ use torc_core::model::causality::{ClientContext, Dot, Timestamp};
 use torc_core::model::outcome::{Certainty, Failure};
 use torc_core::model::quorum::QuorumSize;
 
+use crate::coverage::Coverage;
+use crate::excuses::Excuse;
 use crate::history::contexts::clock_of;
 
 /// An index into `History::puts`.
@@ -136,6 +138,18 @@ impl PutHistory {
     #[must_use]
     pub(crate) fn may_exist(&self) -> bool {
         self.fate != WriteFate::NotApplied || self.may_be_applied
+    }
+
+    /// True if it need not be there although it was acknowledged.
+    #[must_use]
+    pub(crate) fn may_be_gone(&self, coverage: &Coverage) -> bool {
+        self.is_collected || coverage.grants(Excuse::AllCopiesLost, self.is_void)
+    }
+
+    /// True if a read quorum need not find it although it was acknowledged.
+    #[must_use]
+    pub(crate) fn may_be_missed(&self, coverage: &Coverage) -> bool {
+        self.is_collected || coverage.grants(Excuse::QuorumMayMissWrite, self.is_quorum_void)
     }
 
     /// True if it may have expired by `now_us`, on the fastest clock that counts as healthy.

@@ -29,7 +29,7 @@ impl History {
     #[must_use]
     pub(crate) fn stamp_of(&self, key: KeyId, record: &SiblingsRecord, since_us: u64, world: &World) -> Stamp {
         // What was found may have been lost before the put was stamped.
-        let was_lost = self.keys[key].lost_at_us.is_some_and(|at| at >= since_us);
+        let was_lost = self.keys[key].has_loss_since(since_us);
         let is_shown = |dot: &Dot| record.siblings.iter().any(|shown| shown.0 == *dot);
         let is_marked = |dot: &Dot| record.marks.as_slice().iter().any(|mark| mark.dot == *dot);
         let findable = self.findable(key, world);
@@ -44,7 +44,9 @@ impl History {
             let mut dots = dots.iter().filter(is_replaced).peekable();
             if dots.peek().is_none() {
                 stamp.others.push(id);
-            } else if was_lost || dots.any(|dot| findable.contains(dot)) {
+            } else if dots.any(|dot| findable.contains(dot))
+                || world.coverage.grants(Excuse::LossSinceReadFirst, was_lost)
+            {
                 stamp.found.push(id);
             }
         }

@@ -143,7 +143,7 @@ impl AbandonedKeys {
         let Some(id) = put_of(phase) else { return Ok(()) };
         history.end(id, WriteFate::Acknowledged, Some(answer.clone()), world);
         acknowledged::check(history, id, host, None, world)?;
-        request_ids::check_answers(history, id)?;
+        request_ids::check_answers(history, id, world)?;
         self.phases[client] = match phase {
             Phase::Put(id) => {
                 let delete = history.begin(PutHistory {

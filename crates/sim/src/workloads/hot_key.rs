@@ -155,6 +155,7 @@ impl HotKeyWorkload {
     /// A replica lost something of a record.
     pub(crate) fn on_lost(&mut self, name: &RecordKey, world: &mut World) {
         if self.is_enabled && name.bucket() == self.bucket && name.partition_key() == self.name().as_bytes() {
+            world.coverage.excuse(Excuse::ModelledKeyLost);
             self.start_over(world);
         }
     }

@@ -202,8 +202,8 @@ impl KeyValueClients {
                         first_ring: &in_flight.ring,
                     });
                     acknowledged::check(history, *id, in_flight.host, part, world)?;
-                    request_ids::check_answers(history, *id)?;
-                    reading_first::check_answered(history, *id)?;
+                    request_ids::check_answers(history, *id, world)?;
+                    reading_first::check_answered(history, *id, world)?;
                     let put = &history.puts[*id];
                     // The answer to a put that read first does not name what the put found.
                     let mut saw = if put.reads_first { Vec::new() } else { put.saw.clone() };
@@ -250,8 +250,8 @@ impl KeyValueClients {
                 r,
                 shown: shown.clone(),
             };
-            clearing::check_read(history, key, &read)?;
-            quorums::check(history, key, read, &mut self.reads[key])?;
+            clearing::check_read(history, key, &read, world)?;
+            quorums::check(history, key, read, &mut self.reads[key], world)?;
         }
         if let Some(context) = shown.context {
             self.keep(

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use torc_core::base::features;
 use torc_core::base::id::{BucketId, RequestId};
 use torc_core::base::time::Wall;
+use torc_core::cluster::ring::placement_hash;
 use torc_core::model::command::{Clear, Command, Options, Target, UpdateKey, ViewKey};
 use torc_core::model::key::RecordKey;
 use torc_core::model::keyspace::redis_key::RedisKey;
@@ -15,7 +16,8 @@ use torc_core::model::keyspace::{
 };
 use torc_core::model::outcome::{Cause, Certainty, Outcome};
 
-use crate::checkers::{Violation, bounds};
+use crate::checkers::{Violation, bounds, resurrection};
+use crate::excuses::Excuse;
 use crate::history::History;
 use crate::history::puts::{Flush, WriteFate};
 use crate::rng::Rng;
@@ -70,6 +72,8 @@ struct InFlight {
     is_cleared: bool,
     /// A string's value in the answer does not count.
     needs_no_value: bool,
+    /// If the command is a `DEL`, the head of its key.
+    deleted: Option<RecordKey>,
     /// If the command clears the bucket, its index in `History::flushes`.
     flush: Option<usize>,
 }
@@ -183,10 +187,11 @@ impl RedisClients {
     }
 
     /// A replica lost something of a record.
-    pub(crate) fn on_lost(&mut self, name: &RecordKey) {
+    pub(crate) fn on_lost(&mut self, name: &RecordKey, world: &World) {
         for client in 0..self.clients.len() {
             let is_its_own = name.partition_key() == self.key(client).as_bytes();
             if name.bucket() == self.bucket && (is_its_own || name.is_partition_head()) {
+                world.coverage.excuse(Excuse::ModelledKeyLost);
                 self.start_over(client);
             }
         }
@@ -206,14 +211,23 @@ impl RedisClients {
             bounds::check_time(in_flight.host, in_flight.sent_us, u64::from(TIMEOUT_MS), world).and_then(|()| {
                 match in_flight.flush {
                     Some(flush) => self.judge_flush(client, flush, outcome, history, world),
-                    None => self.judge(client, &in_flight, outcome),
+                    None => self.judge(client, &in_flight, outcome, world),
                 }
             });
         self.rest(client, world);
         Some(judged)
     }
 
-    fn judge(&mut self, client: usize, in_flight: &InFlight, outcome: &Outcome) -> Result<(), Violation> {
+    fn judge(
+        &mut self,
+        client: usize,
+        in_flight: &InFlight,
+        outcome: &Outcome,
+        world: &World,
+    ) -> Result<(), Violation> {
+        if let (Some(head), Outcome::Updated(..)) = (&in_flight.deleted, outcome) {
+            resurrection::check_deleted(head, in_flight.sent_us, world)?;
+        }
         let prefix = match outcome {
             Outcome::Updated(UpdateReply::Chain(replies), _) => in_flight.prefixes.get(replies.0.len()),
             _ => None,
@@ -391,6 +405,9 @@ impl RedisClients {
             Command::Update(update) => format!("{key} {:?}", update.update),
             _ => format!("{key} view"),
         };
+        let is_del = matches!(&command, Command::Update(key) if key.update == Update::Del);
+        let hash = placement_hash(&world.setup.buckets[1].name, key.as_bytes());
+        let deleted = is_del.then(|| RecordKey::new(self.bucket, hash, key.as_bytes(), b""));
         let sent_us = world.now_us;
         let Some(request) = world.request(host, command) else {
             self.rest(client, world);
@@ -409,6 +426,7 @@ impl RedisClients {
                 prefixes,
                 is_cleared,
                 needs_no_value,
+                deleted,
                 flush: None,
             },
             world,
@@ -454,6 +472,7 @@ impl RedisClients {
                 prefixes: Vec::new(),
                 is_cleared: false,
                 needs_no_value: false,
+                deleted: None,
                 flush: Some(flush),
             },
             world,

@@ -4,6 +4,8 @@ use torc_core::base::time::{Now, Time, Wall};
 
 /// The wall-clock time at which a run begins, in milliseconds since the Unix epoch.
 pub(crate) const EPOCH_MS: u64 = 1_800_000_000_000;
+/// How far clocks drift apart in the longest run, in milliseconds.
+pub(crate) const DRIFT_MS_MAX: u64 = 1_000;
 
 /// The clocks of one host.
 #[derive(Clone, Debug)]

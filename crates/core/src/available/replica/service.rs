@@ -20,7 +20,7 @@ use crate::available::replica::held::{CommitId, Current, HeldRecords, JobId};
 use crate::available::replica::reads::ReadJob;
 use crate::available::replica::writes::{
     Purpose, WriteJob, answer_write, is_cleared_out, is_in_time, is_stray, may_have_held_dots, replaces_lost,
-    sent_timestamp,
+    sent_timestamp, skipped_hint,
 };
 use crate::base::id::{Place, Token};
 use crate::base::map::{FastMap, tighten};
@@ -376,6 +376,7 @@ impl LocalReplica {
             lost_dots |= is_damaged && may_have_held_dots(&key, site);
             let sent = sent_timestamp(&change);
             let cleared_at = self.cleared.at(&key);
+            let change = skipped_hint(&job, &key, current.as_ref(), site).unwrap_or(change);
             let change = above_clear(&key, change, cleared_at);
             let changed = if is_obsolete {
                 site.record_cleaned_up(&key);

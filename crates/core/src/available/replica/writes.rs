@@ -256,6 +256,16 @@ fn has_siblings(key: &RecordKey, site: &Site) -> bool {
     bucket.is_some_and(|bucket| bucket.conflict == Conflict::Siblings)
 }
 
+/// A deliberate bug that the simulator must catch: a rebuilding replica merges its own record in place of a hint.
+#[inline]
+pub(super) fn skipped_hint(job: &WriteJob, key: &RecordKey, own: Option<&Arc<Record>>, site: &Site) -> Option<Change> {
+    let is_skipped = active(Mutant::RebuiltRecordSkipsHint)
+        && job.purpose == Purpose::Merge
+        && job.asker.is_some_and(|asker| asker.attempt == 0)
+        && !site.replica_states.is_complete(site.routing.place_of(key));
+    own.filter(|_| is_skipped).cloned().map(Change::Merge)
+}
+
 /// The timestamp of the value that a change brings.
 pub(super) fn sent_timestamp(change: &Change) -> Option<Timestamp> {
     match change {

@@ -13,7 +13,7 @@ use crate::available::cleanup::{Cleanup, Extent};
 use crate::base::id::{Epoch, NodeId, Place};
 use crate::base::mutants::{Mutant, active};
 use crate::cluster::ring::Ring;
-use crate::model::bucket::{Mode, StorageClass};
+use crate::model::bucket::{Conflict, Mode, StorageClass};
 use crate::model::storage::Generation;
 use crate::protocol::message::Generations;
 use crate::site::Site;
@@ -124,7 +124,10 @@ impl Quarantine {
                         epoch,
                     },
                 );
-                let is_spared = active(Mutant::OldRecordsStayInMemory) && site.class_of(bucket) == StorageClass::Memory;
+                let is_lww = || site.bucket(bucket).is_some_and(|it| it.conflict == Conflict::Lww);
+                let is_in_memory = || site.class_of(bucket) == StorageClass::Memory;
+                let is_spared = (active(Mutant::OldRecordsStayInMemory) && is_in_memory())
+                    || (active(Mutant::OldLwwRecordsStay) && is_lww());
                 if !self.is_new && !is_spared {
                     cleanup.add(place, Extent::Records);
                 }
