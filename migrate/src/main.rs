@@ -17,6 +17,7 @@ use std::process::ExitCode;
 
 use anyhow::{Context, bail};
 use clap::Parser;
+use rustix::fs::Mode;
 
 use crate::directory::{Directory, Format};
 use crate::old::{Config, Identity, Layout};
@@ -46,6 +47,8 @@ struct Args {
 }
 
 fn main() -> ExitCode {
+    // The new store, the copies and the folder of the old files hold users' data, which no other account may read.
+    rustix::process::umask(Mode::RWXG | Mode::RWXO);
     match run(&Args::parse()) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {

@@ -6,7 +6,7 @@ use anyhow::Context;
 use serde_json::json;
 use torc_host::config::flags::{Rebuild, ServeArgs};
 use torc_host::config::{Config, Problem, Problems, ignored_variables, memory};
-use torc_host::data_dir::owners;
+use torc_host::data_dir::{owners, privacy};
 use torc_host::security::files;
 use torc_host::{archive, checkup};
 
@@ -51,6 +51,7 @@ pub fn run(args: &ServeArgs, as_json: bool) -> anyhow::Result<ExitCode> {
     {
         anyhow::bail!("{problem}");
     }
+    privacy::create_private_files();
     let mut warnings = Vec::from_iter(owners::create_files_as_owner(&config.dir, Some(&config)));
     let barred = owners::barred_file(&config);
     warnings.extend(barred.as_ref().map(ToString::to_string));

@@ -1,12 +1,12 @@
 //! A local or mounted folder as the *target*, the place where backups are kept. All calls block.
 //!
 //! Writing a file never creates a folder: after an unmount, that would put the rest of a backup on the node's own disk.
-//! If the target folder is group-writable, its group gets access to everything created in it, whatever the umask, so
-//! that nodes with different uids can share it.
+//! What is created is closed to other accounts, whatever the umask. Only if the target folder is group-writable does
+//! its group get access, so that nodes with different uids can share it.
 
-use std::fs::{self, File, Metadata, Permissions};
+use std::fs::{self, DirBuilder, File, Metadata, Permissions};
 use std::io::{self, ErrorKind, Read, Write};
-use std::os::unix::fs::{MetadataExt, PermissionsExt, fchown};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, PermissionsExt, fchown};
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
@@ -87,8 +87,8 @@ impl Folder {
         let staged = self.root.join(format!("{path}#{}", u64::from_le_bytes(random())));
         let folder = self.root.join(names::parent(path));
         let write = || {
-            let mut file = File::create_new(&staged)?;
-            self.share(&file, 0o040);
+            let mut file = File::options().write(true).create_new(true).mode(0o600).open(&staged)?;
+            self.set_rights(&file, 0o040);
             file.write_all(bytes)?;
             file.sync_all()?;
             drop(file);
@@ -117,15 +117,19 @@ impl Folder {
         let mut parent = self.root.clone();
         for part in path.split('/') {
             let folder = parent.join(part);
-            match fs::create_dir(&folder).and_then(|()| sync(&parent)) {
+            match DirBuilder::new()
+                .mode(0o700)
+                .create(&folder)
+                .and_then(|()| sync(&parent))
+            {
                 Err(error) if error.kind() != ErrorKind::AlreadyExists => return Err(self.failure(&parent, &error)),
                 Ok(()) | Err(_) => {}
             }
-            // Share existing folders too: they may date from before the target had a group. Follow no symbolic link,
-            // which would open some other folder to the group.
+            // Existing folders get their rights too: they may date from before the target had a group, or from an
+            // earlier release. Follow no symbolic link, which would open some other folder to the group.
             let flags = OFlags::DIRECTORY | OFlags::NOFOLLOW | OFlags::CLOEXEC;
             if let Ok(opened) = rustix::fs::open(&folder, flags, Mode::empty()) {
-                self.share(&opened.into(), 0o070);
+                self.set_rights(&opened.into(), 0o070);
             }
             parent = folder;
         }
@@ -189,20 +193,20 @@ impl Folder {
         Ok((file, bytes))
     }
 
-    /// Gives the target's group these permission bits. That may fail on a file system without owners, or if this node
-    /// is not in the group. Failures are ignored: a node that is denied access later reports it.
-    fn share(&self, file: &File, rights: u32) {
-        let (Some(group), Ok(found)) = (self.group, file.metadata()) else {
-            return;
-        };
+    /// Gives the target's group these permission bits, if it has one, and takes all from other accounts. That may fail
+    /// on a file system without owners, or if this node is not in the group. Failures are ignored: a node that is
+    /// denied access later reports it.
+    fn set_rights(&self, file: &File, group_rights: u32) {
+        let Ok(found) = file.metadata() else { return };
         // The folder's set-group-ID bit can't be relied on for this: it may be unset, and systemd's `RestrictSUIDSGID`
         // forbids setting it.
-        if found.gid() != group {
-            drop(fchown(file, None, Some(group)));
+        if self.group.is_some_and(|group| group != found.gid()) {
+            drop(fchown(file, None, self.group));
         }
-        if found.mode() & rights != rights {
+        let rights = self.group.map_or(0, |_| group_rights);
+        if found.mode() & 0o077 != rights {
             let set = |kept: u32| file.set_permissions(Permissions::from_mode(found.mode() & kept | rights));
-            drop(set(0o7777).or_else(|_| set(0o777)));
+            drop(set(0o7700).or_else(|_| set(0o700)));
         }
     }
 

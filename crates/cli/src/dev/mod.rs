@@ -21,7 +21,7 @@ use std::time::Duration;
 
 use clap::Args;
 use torc_host::config::{RedisMode, home};
-use torc_host::data_dir::owners;
+use torc_host::data_dir::{owners, privacy};
 
 use crate::client::address::BASE_PORT;
 use plan::ClusterPlan;
@@ -108,6 +108,7 @@ pub struct DevArgs {
 /// # Errors
 /// What kept it from starting; nothing is left running.
 pub fn run(args: &DevArgs, as_json: bool) -> anyhow::Result<ExitCode> {
+    privacy::create_private_files();
     if let Some(warning) = args
         .dir
         .as_deref()

@@ -3,7 +3,9 @@
 //! line also carries a link of a hash chain, the *proof* that the export is complete (`proof.rs`).
 
 use std::collections::BTreeMap;
+use std::fs::DirBuilder;
 use std::io;
+use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
 use base64::Engine;
@@ -254,7 +256,8 @@ impl<'a> Directory<'a> {
                 [(TABLES_BUCKET.to_owned(), String::new())].into()
             });
         }
-        std::fs::create_dir_all(path).map_err(unwritable)?;
+        let made = DirBuilder::new().recursive(true).mode(0o700).create(path);
+        made.map_err(unwritable)?;
         // Such a file may be the only copy of a dropped bucket, so it stays.
         let mut left_over = buckets_in(path).map_err(unwritable)?;
         left_over.retain(|bucket| match dynamodb::named_by(bucket) {

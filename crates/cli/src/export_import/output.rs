@@ -131,12 +131,16 @@ impl Sink {
         let file = tempfile::Builder::new()
             .prefix(name)
             .suffix(".partial")
-            .permissions(Permissions::from_mode(0o666))
+            .permissions(Permissions::from_mode(0o600))
             .tempfile_in(folder_of(&path))?;
         if let Some(old) = old {
             // Only root may give a file away. The owner of the older file could otherwise lose access to its export.
             let _ = fchown(file.as_file(), Some(old.uid()), Some(old.gid()));
-            file.as_file().set_permissions(old.permissions())?;
+            // The older file's rights stay if somebody has chosen them, as for a group. Those for everybody come from a
+            // umask.
+            if old.mode() & 0o007 == 0 {
+                file.as_file().set_permissions(old.permissions())?;
+            }
         }
         Ok(Self::File(file, folder_of(&path).canonicalize()?.join(name)))
     }

@@ -1,4 +1,6 @@
-//! A node's data directory outside the store: who owns its files, and the marker of a node that left its cluster.
+//! A node's data directory outside the store: who owns its files and who may read them, and the markers that keep a
+//! node from serving.
 
 pub mod departure;
 pub mod owners;
+pub mod privacy;

@@ -1,13 +1,12 @@
 //! Opening the store at start-up. With `--rebuild`, damaged data are set aside or salvaged first.
 
-use std::fs::Permissions;
-use std::os::unix::fs::PermissionsExt;
 use std::sync::Arc;
 
 use anyhow::Context;
 use torc_core::consistent;
 use torc_host::config::flags::Rebuild;
 use torc_host::config::{Config, why_not_opened};
+use torc_host::data_dir::privacy;
 use torc_store::{OpenError, Opened, Store};
 
 use crate::shell::budget::Budget;
@@ -15,15 +14,11 @@ use crate::shell::engine::completions::Completions;
 use crate::shell::lifecycle::salvage;
 use crate::shell::peers;
 
-/// Closes a secured node's store to other accounts: its Raft log of the cluster's state holds the private key of the
-/// certificate authority for clients.
-pub fn hide_store(config: &Config) {
-    let store = config.dir.join("store");
-    if config.is_secured()
-        && let Err(error) = std::fs::set_permissions(&store, Permissions::from_mode(0o700))
-    {
-        let store = store.display();
-        tracing::warn!(%error, "others may be able to read the cluster's secrets; run `chmod 700 {store}`");
+/// Closes the node's files to other accounts. Call it once the store has shown that the directory is this node's.
+pub fn close_to_others(config: &Config) {
+    for (path, error) in privacy::close_own_files(&config.dir) {
+        let path = path.display();
+        tracing::warn!(%error, "others may be able to read this node's data; run `chmod go= {path}`");
     }
 }
 

@@ -67,7 +67,7 @@ async fn run(config: Config, log: Log, args: &ServeArgs) -> anyhow::Result<ExitC
     let mut ports = Ports::bind(&config)?;
     let completions = Arc::new(Completions::default());
     let mut opened = open_store::open(&config, &completions, args.rebuild)?;
-    open_store::hide_store(&config);
+    open_store::close_to_others(&config);
     ports.clients.open_admin_socket(&config)?;
     systemd::started();
     if let Some((id, cluster)) = metadata::known(&opened.boot) {

@@ -2,6 +2,7 @@
 
 mod authority;
 mod certificates;
+mod file_modes;
 mod links;
 mod revocation;
 mod routes;
