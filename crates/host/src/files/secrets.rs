@@ -85,15 +85,20 @@ pub fn read_text(path: &Path) -> anyhow::Result<Secret> {
 /// # Errors
 /// It can't be read, or holds none. The caller names the file.
 pub fn read_lines(path: &Path) -> anyhow::Result<Vec<(usize, Secret)>> {
+    let lines = read_lines_if_any(path)?;
+    ensure!(!lines.is_empty(), "it is empty, but for lines that begin with `#`");
+    Ok(lines)
+}
+
+/// Like [`read_lines`], for a file that may hold none.
+pub(crate) fn read_lines_if_any(path: &Path) -> anyhow::Result<Vec<(usize, Secret)>> {
     let text = read_text(path)?;
     let text = String::from_utf8_lossy(text.expose());
     let lines = text.split('\n').flat_map(|line| line.trim().split('\r')).map(str::trim);
     let lines = (1..)
         .zip(lines)
         .filter(|(_, line)| !line.is_empty() && !line.starts_with('#'));
-    let lines: Vec<_> = lines.map(|(number, line)| (number, Secret::new(line))).collect();
-    ensure!(!lines.is_empty(), "it is empty, but for lines that begin with `#`");
-    Ok(lines)
+    Ok(lines.map(|(number, line)| (number, Secret::new(line))).collect())
 }
 
 /// The keys of a file, one a line.
@@ -101,18 +106,23 @@ pub fn read_lines(path: &Path) -> anyhow::Result<Vec<(usize, Secret)>> {
 /// # Errors
 /// It can't be read, or a line is no key. The caller names the file.
 pub fn read_keys(path: &Path) -> anyhow::Result<Vec<Secret>> {
-    let check = |(number, key): (usize, Secret)| {
-        check_key(key.expose()).with_context(|| format!("line {number} is no password"))?;
-        Ok(key)
-    };
     let lines = read_lines(path)?;
+    check_keys(&lines)?;
+    Ok(lines.into_iter().map(|(_, key)| key).collect())
+}
+
+/// Fails unless each of these numbered lines is a key.
+pub(crate) fn check_keys(lines: &[(usize, Secret)]) -> anyhow::Result<()> {
     // A PEM file is refused: its first line would be a password that everybody knows.
     let is_pem = lines.iter().any(|(_, line)| line.expose().starts_with(b"-----BEGIN "));
     ensure!(
         !is_pem,
         "it is a certificate or a private key in PEM, not a list of passwords"
     );
-    lines.into_iter().map(check).collect()
+    for (number, key) in lines {
+        check_key(key.expose()).with_context(|| format!("line {number} is no password"))?;
+    }
+    Ok(())
 }
 
 /// A path as errors show it. People sometimes give a key in place of its file's name, and that must not be repeated.

@@ -31,16 +31,37 @@ pub struct PeerTrust {
     pub fingerprints: Vec<String>,
 }
 
-/// What the files hold. For a broken file, `peers` keeps its previous content, and the other fields are `None`.
+/// What the files hold. For a broken file, `peers` keeps its previous content, and the options are `None`.
 pub struct Files {
     pub peers: PeerTrust,
-    pub passwords: Option<Vec<Secret>>,
+    pub passwords: Passwords,
     pub certificate: Option<ClientCertificate>,
     /// The authorities of `etcd.client_ca_file`.
     pub client_authorities: Option<ClientAuthorities>,
     pub names: Vec<String>,
     /// Why files could not be used. Each error names its setting and its file.
     pub errors: Vec<String>,
+}
+
+/// What `password_file` holds.
+pub enum Passwords {
+    /// Its lines, perhaps none.
+    Sound(Vec<Secret>),
+    /// Its lines, of which some are not fit to be passwords.
+    Broken(Vec<Secret>),
+    Unreadable,
+}
+
+impl Passwords {
+    /// The passwords that follow `before`. Whatever was taken out of a readable file is revoked. A broken file adds
+    /// none, since it may be some other text.
+    pub fn after(self, before: &[Secret]) -> Vec<Secret> {
+        match self {
+            Self::Sound(lines) => lines,
+            Self::Broken(lines) => before.iter().filter(|old| lines.contains(old)).cloned().collect(),
+            Self::Unreadable => before.to_vec(),
+        }
+    }
 }
 
 impl PeerTrust {
@@ -114,21 +135,21 @@ impl Files {
     pub fn read(config: &Config, before: &PeerTrust) -> Self {
         let mut peers = before.clone();
         let of_peers = [peers.read_tokens(config), peers.read_certificates(config)];
-        let passwords = read_passwords(config, &peers);
+        let (passwords, of_passwords) = read_passwords(config, &peers);
         let certificate = read_certificate(config);
         let authorities = given(&config.etcd.client_ca_file)
             .map(ClientAuthorities::read)
             .transpose();
         let errors = of_peers.iter().map(|read| read.as_ref().err());
         let errors = errors.chain([
-            passwords.as_ref().err(),
+            of_passwords.as_ref().err(),
             certificate.as_ref().err(),
             authorities.as_ref().err(),
         ]);
         Self {
             errors: errors.flatten().map(|error| format!("{error:#}")).collect(),
             peers,
-            passwords: passwords.ok(),
+            passwords,
             certificate: certificate.ok().flatten(),
             client_authorities: authorities.ok().flatten(),
             names: certificate::names(config),
@@ -145,13 +166,24 @@ impl Files {
 
     /// What an operator should know of a configuration that works.
     pub fn warnings(config: &Config) -> Vec<String> {
-        let of_files = Self::read(config, &PeerTrust::default()).findings();
-        let of_certificates = of_files.into_iter().filter(|it| !it.is(&table::SECURITY_FILE_BROKEN));
+        let files = Self::read(config, &PeerTrust::default());
+        let is_empty = matches!(&files.passwords, Passwords::Sound(lines) if lines.is_empty());
+        let empty = given(&config.password_file).filter(|_| is_empty);
+        let empty = empty.map(|path| {
+            format!(
+                "`password_file` ({}) has no password, so it admits nobody",
+                path.display()
+            )
+        });
+        let of_certificates = files
+            .findings()
+            .into_iter()
+            .filter(|it| !it.is(&table::SECURITY_FILE_BROKEN));
         let all = exposures(config)
             .into_iter()
             .chain(of_certificates)
             .chain(exceptions(config));
-        all.map(|finding| finding.cause).collect()
+        all.map(|finding| finding.cause).chain(empty).collect()
     }
 }
 
@@ -188,18 +220,28 @@ pub fn exceptions(config: &Config) -> Vec<Finding> {
     allowed.map(found).collect()
 }
 
-fn read_passwords(config: &Config, peers: &PeerTrust) -> anyhow::Result<Vec<Secret>> {
+/// The passwords, and what is wrong with their file.
+fn read_passwords(config: &Config, peers: &PeerTrust) -> (Passwords, anyhow::Result<()>) {
     let Some(path) = given(&config.password_file) else {
-        return Ok(Vec::new());
+        return (Passwords::Sound(Vec::new()), Ok(()));
     };
-    let keys = secrets::read_keys(path).with_context(|| format!("`password_file` ({})", path.display()))?;
-    ensure!(
-        !keys.iter().any(|key| peers.has_token(key)),
-        "`password_file` ({}) has the cluster's token, with which any client could join the cluster; make a password \
-         of its own",
-        path.display()
-    );
-    Ok(keys)
+    let file = format!("`password_file` ({})", path.display());
+    let lines = match secrets::read_lines_if_any(path) {
+        Ok(lines) => lines,
+        Err(error) => return (Passwords::Unreadable, Err(error.context(file))),
+    };
+    let checked = secrets::check_keys(&lines).context(file.clone()).and_then(|()| {
+        ensure!(
+            !lines.iter().any(|(_, key)| peers.has_token(key)),
+            "{file} has the cluster's token, with which any client could join the cluster; make a password of its own"
+        );
+        Ok(())
+    });
+    let lines = lines.into_iter().map(|(_, line)| line).collect();
+    match checked {
+        Ok(()) => (Passwords::Sound(lines), checked),
+        Err(_) => (Passwords::Broken(lines), checked),
+    }
 }
 
 fn read_certificate(config: &Config) -> anyhow::Result<Option<ClientCertificate>> {
@@ -208,4 +250,35 @@ fn read_certificate(config: &Config) -> anyhow::Result<Option<ClientCertificate>
     };
     let key = pem::certified_key(("tls.cert_file", path), ("tls.key_file", &config.tls.key_file))?;
     ClientCertificate::own(key).map(Some)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const OLD: [&str; 2] = ["the first old password", "the second old password"];
+
+    /// The passwords in force, and the number of errors, once the file of [`OLD`] has these bytes or is gone.
+    fn reloaded(bytes: Option<&[u8]>) -> (Vec<Secret>, usize) {
+        let dir = tempfile::tempdir().expect("a folder");
+        let mut config = Config::default();
+        config.password_file = dir.path().join("password");
+        if let Some(bytes) = bytes {
+            std::fs::write(&config.password_file, bytes).expect("written");
+        }
+        let files = Files::read(&config, &PeerTrust::default());
+        (files.passwords.after(&OLD.map(Secret::new)), files.errors.len())
+    }
+
+    #[test]
+    fn a_readable_file_revokes_the_passwords_that_it_lacks_and_an_unreadable_one_none() {
+        for empty in ["", "\n \n", "# the first old password\n"] {
+            assert_eq!(reloaded(Some(empty.as_bytes())), (vec![], 0));
+        }
+        let broken = b"short\nthe second old password\nsome other long line";
+        assert_eq!(reloaded(Some(broken)), (vec![Secret::new(OLD[1])], 1));
+        for unreadable in [None, Some(&b"\xc3\x28"[..])] {
+            assert_eq!(reloaded(unreadable), (OLD.map(Secret::new).into(), 1));
+        }
+    }
 }

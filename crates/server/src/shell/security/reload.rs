@@ -1,5 +1,5 @@
 //! Reloading certificates, tokens and passwords while the node runs. Their files are read again every ten seconds,
-//! and a file that has become unusable leaves its old content in force.
+//! and a file that has become unusable leaves its old content in force, except for passwords that were taken out.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -37,7 +37,8 @@ impl Security {
             self.peers.send_replace(Arc::new(files.peers));
         }
         let mut sources = lock(&self.sources);
-        if let Some(passwords) = files.passwords.filter(|passwords| *passwords != sources.passwords) {
+        let passwords = files.passwords.after(&sources.passwords);
+        if passwords != sources.passwords {
             tracing::info!(count = passwords.len(), "the passwords are read");
             sources.passwords = passwords;
             self.publish_keys(&sources);

@@ -5,7 +5,7 @@ use std::io::{Read, Write};
 use serde_json::{Value, json};
 
 use super::{WAIT, small};
-use crate::harness::{Cluster, Reply, Resp, TOKEN, eventually, wire};
+use crate::harness::{Cluster, Node, Reply, Resp, TOKEN, eventually, wire};
 
 /// Reads until the node hangs up, and gives how many replies came.
 fn replies_until_closed(client: &mut Resp) -> usize {
@@ -112,6 +112,29 @@ fn the_password_file_is_read_again_and_a_password_that_is_gone_ends_its_connecti
     node.give_file("password_file", new);
     assert_eq!(replies_until_closed(&mut client), 0);
     assert_eq!(node.resp_as(new).call("GET k"), Reply::bulk("v"));
+}
+
+/// The node took an empty file for a broken one, and went on accepting the password.
+#[test]
+#[ignore = "takes seconds: cargo xtask ci tests"]
+fn an_emptied_password_file_revokes_its_password_and_the_node_stays_secured_across_a_restart() {
+    let password = "the only long password";
+    let mut cluster = Cluster::configure(&small(1));
+    let node = &mut cluster[0];
+    node.set("join", "");
+    node.give_file("password_file", password);
+    node.start();
+    node.await_ready();
+    assert_eq!(node.resp_as(password).call("SET k v"), Reply::ok());
+    node.give_file("password_file", "# revoked\n");
+    let is_refused = |node: &Node| node.ask_as(password, "GET", "/v1/buckets", b"").status == 401;
+    eventually("the password is revoked", WAIT, || is_refused(node));
+    assert!(node.unauthenticated().call("GET k").text().starts_with("NOAUTH"));
+    node.stop();
+    node.start();
+    node.await_ready();
+    assert!(is_refused(node));
+    assert!(node.unauthenticated().call("GET k").text().starts_with("NOAUTH"));
 }
 
 /// Otherwise an administrator whose key is about to be revoked could keep a request for a new one in reserve.
