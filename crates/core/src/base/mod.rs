@@ -11,4 +11,5 @@ pub mod mutants;
 pub(crate) mod numbers;
 pub(crate) mod packed;
 pub mod random;
+pub mod short_key;
 pub mod time;

@@ -7,13 +7,14 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use http::header::AUTHORIZATION;
 use http::{HeaderMap, Method};
-use torc_core::access::{Denied, Need, Permit, Rights, Secret, allows};
+use torc_core::access::{Denied, KeyId, Need, Permit, Rights, Secret, allows};
+use torc_core::base::short_key::ShortKey;
 use torc_core::cluster::UPGRADE_MARKER;
 
 use crate::http::encoding::percent;
 use crate::http::reply::problem::{Code, Problem};
 use crate::http::request::query::Parameter;
-use crate::http::table::{Endpoint, PathMatch, find};
+use crate::http::table::{Endpoint, PathMatch, Tail, find};
 
 /// What a client has sent to say who it is.
 #[derive(Debug, PartialEq, Eq)]
@@ -109,6 +110,21 @@ pub fn is_about_data(method: &Method, path: &str) -> bool {
         Endpoint::ShowBucket => false,
         _ => matches!(need(endpoint, "", "", &Rights::Open), Need::Read(_) | Need::Write(_)),
     })
+}
+
+/// A path as the log shows it. A record's key is shortened, and so is a path that leads nowhere, which may have one
+/// anywhere. A malformed key id is left out, since somebody may have put a user's key there.
+#[must_use]
+pub fn path_for_log(path: &str) -> String {
+    let Some(PathMatch { resource, key, .. }) = find(path) else {
+        return ShortKey(path.as_bytes()).to_string();
+    };
+    let before_key = &path[..path.len() - key.len()];
+    match resource.tail {
+        Tail::BucketAndKey => format!("{before_key}{}", ShortKey(key.as_bytes())),
+        Tail::UserAndKey if KeyId::parse(key).is_none() => format!("{before_key}…"),
+        Tail::Nothing | Tail::Bucket | Tail::User(_) | Tail::UserAndKey | Tail::Operation => path.to_owned(),
+    }
 }
 
 fn names_node(query: &str) -> bool {

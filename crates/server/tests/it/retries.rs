@@ -76,7 +76,7 @@ fn the_log_says_whose_slow_request_it_was_and_of_which_key() {
         cluster[0].resp().call("MSET first 1 second 2");
         // Another thread writes the log, so a line may come after its answer.
         eventually("both are logged", Duration::from_secs(10), || {
-            cluster[0].log().contains("key=\"first\"")
+            cluster[0].log().contains("key=\"fi…(5 bytes)\"")
         });
         let log = cluster[0].log();
         let lines: Vec<&str> = log.lines().filter(|line| line.contains("slow request")).collect();
@@ -85,11 +85,11 @@ fn the_log_says_whose_slow_request_it_was_and_of_which_key() {
             "client=127.0.0.1:",
             "operation=\"put\"",
             "bucket=\"default\"",
-            "key=\"order\"",
+            "key=\"or…(5 bytes)\"",
         ];
         assert!(has(&put) && has(&["request_id=\"order-1\""]), "{log}");
         assert!(
-            has(&["client=127.0.0.1:", "bucket=\"redis\"", "key=\"first\""]),
+            has(&["client=127.0.0.1:", "bucket=\"redis\"", "key=\"fi…(5 bytes)\""]),
             "{log}"
         );
     }

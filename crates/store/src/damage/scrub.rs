@@ -11,6 +11,7 @@ use std::collections::BTreeSet;
 use std::sync::atomic::Ordering::Relaxed;
 
 use bytes::Bytes;
+use torc_core::base::short_key::ShortKey;
 use torc_core::model::causality::codec;
 use torc_core::model::key::{RecordKey, after_prefix};
 use torc_core::model::outline::Depth;
@@ -265,7 +266,7 @@ fn verify(tables: &Tables, name: &[u8], stored: &[u8], part: &mut Scrubbed) {
     match RecordKey::from_bytes(name) {
         Some(key) if codec::read_without_values(stored).is_err() => part.damaged.push(key),
         Some(_) => part.records += 1,
-        None => tracing::error!(name = %name.escape_ascii(), "not the name of a record: nobody can ask for it"),
+        None => tracing::error!(name = %ShortKey(name), "not the name of a record: nobody can ask for it"),
     }
 }
 

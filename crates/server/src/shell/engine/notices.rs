@@ -1,6 +1,7 @@
 //! Log messages for the node's events. Each says what happened and, where something can be done, what to do.
 
 use torc_core::base::id::{GroupId, NodeId};
+use torc_core::base::short_key::ShortKey;
 use torc_core::cluster::ring::Ring;
 use torc_core::gossip::failure_detector::Reason;
 use torc_core::gossip::liveness::Liveness;
@@ -53,10 +54,11 @@ pub fn log(notice: &Notice, ring: &Ring, before: &Ring) {
             "this node asks the other replicas for their records"
         ),
         Notice::Rebuilt { bucket } => tracing::info!(bucket = name_of(*bucket), "this node's copy is complete"),
-        Notice::DamagedRecord { key } => {
-            tracing::error!(key = ?key, "a record is damaged on disk: it counts as unknown until another replica \
-                repairs it");
-        }
+        Notice::DamagedRecord { key } => tracing::error!(
+            bucket = name_of(key.bucket()),
+            key = ShortKey(&key.partition_key()).to_string(),
+            "a record is damaged on disk: it counts as unknown until another replica repairs it"
+        ),
         Notice::TrimUnswept { bucket } => {
             tracing::error!(
                 bucket = name_of(*bucket),

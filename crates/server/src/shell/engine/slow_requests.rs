@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 
 use torc_core::base::id::{BucketId, ClientRequestId, RequestId};
 use torc_core::base::limits::PARTITION_KEY_BYTES_MAX;
+use torc_core::base::short_key::ShortKey;
 use torc_core::model::outcome::Outcome;
 use torc_frontends::http::api::SlowRequest;
 use torc_frontends::http::{percent_encode_into, rfc3339};
@@ -28,8 +29,6 @@ pub fn record(shared: &SharedState, request: RequestId, waiting: &Waiting, took_
     let operation = waiting.operation.name();
     let outcome = verdict.name();
     let bucket = subject.bucket.and_then(|bucket| name_of(shared, bucket));
-    // A key that was refused for its length can be as long as a value.
-    let key = key.as_deref().map(|key| &key[..key.len().min(PARTITION_KEY_BYTES_MAX)]);
     tracing::warn!(
         request = request.0,
         request_id = subject.client_id.as_ref().map(ClientRequestId::as_str),
@@ -38,7 +37,7 @@ pub fn record(shared: &SharedState, request: RequestId, waiting: &Waiting, took_
         command = command.as_deref(),
         commands = subject.commands,
         bucket = bucket.as_deref(),
-        key = key.map(String::from_utf8_lossy).as_deref(),
+        key = key.as_deref().map(|key| ShortKey(key).to_string()),
         took_ms,
         outcome,
         "slow request"
@@ -52,7 +51,8 @@ pub fn record(shared: &SharedState, request: RequestId, waiting: &Waiting, took_
         bucket,
         key: key.map(|key| {
             let mut encoded = String::new();
-            percent_encode_into(key, &mut encoded);
+            // A key that was refused for its length can be as long as a value.
+            percent_encode_into(&key[..key.len().min(PARTITION_KEY_BYTES_MAX)], &mut encoded);
             encoded
         }),
         client: client.to_string(),

@@ -3,7 +3,7 @@
 
 use http::Method;
 use http::request::Parts;
-use torc_core::access::{Credential, Grant, Identity, KeyId, Rights};
+use torc_core::access::{Credential, Grant, Identity, Rights};
 use torc_frontends::http as frontend;
 use torc_frontends::http::{Admitted, Code, Credentials, Problem};
 use torc_host::config::Allow;
@@ -21,17 +21,9 @@ pub struct Passed {
     pub is_last: bool,
 }
 
-/// The request as the audit log names it. The query and a malformed key id are left out, since somebody may have put a
-/// key there.
+/// The request as the audit log names it. The query is left out, since it may have a key.
 pub fn action(head: &Parts) -> String {
-    let path = head.uri.path();
-    match path
-        .split_once("/keys/")
-        .filter(|(user, id)| user.starts_with("/v1/users/") && KeyId::parse(id).is_none())
-    {
-        Some((user, _)) => format!("{} {user}/keys/…", head.method),
-        None => format!("{} {path}", head.method),
-    }
+    format!("{} {}", head.method, frontend::path_for_log(head.uri.path()))
 }
 
 /// Decides from a request's head who sends it, and whether it may go on.

@@ -91,6 +91,37 @@ fn no_secret_shows_in_the_fullest_log_in_metrics_in_errors_or_in_arguments() {
     }
 }
 
+/// The lines of slow requests and the audit log had whole keys, and with them the sessions of an application's users.
+#[test]
+#[ignore = "takes seconds: cargo xtask ci tests"]
+fn the_fullest_log_has_no_whole_key_of_a_slow_an_audited_or_a_refused_request() {
+    let token = "f3a9c07e51d2b864";
+    let top = "partitions = 16\nlog_level = \"trace\"\nslow_ms = 20";
+    let mut cluster = Cluster::secured(&Settings { top, ..small(1) });
+    let stranger = cluster.create_user("stranger", &["monitor"]);
+    let node = &mut cluster[0];
+    node.faults(r#"{"fsync":"slow","fsync_ms":50}"#);
+    for database in [0, 1] {
+        node.database(database).call(&format!("SET session:{token} ana"));
+    }
+    for bucket in ["default", "strong"] {
+        node.ask("PUT", &format!("/v1/kv/{bucket}/session:{token}"), &[], b"ana");
+    }
+    node.faults("{}");
+    for path in ["kv/default", "locks/strong", "records/default", "no-such-route"] {
+        for key in ["a wrong key", &stranger] {
+            node.ask_as(key, "GET", &format!("/v1/{path}/session:{token}"), b"");
+        }
+    }
+    node.get(&format!("/v1/records/default/session:{token}"));
+    node.stop();
+    let log = node.log();
+    assert_eq!(log.lines().find(|line| line.contains(token)), None);
+    for shortened in ["key=\"", "GET /v1/kv/default/", "GET /v1/records/default/"] {
+        assert!(log.contains(&format!("{shortened}session:…(24 bytes)")), "{shortened}");
+    }
+}
+
 #[test]
 fn a_secret_in_the_wrong_place_of_a_configuration_is_not_repeated() {
     let dir = tempfile::tempdir().expect("made");
