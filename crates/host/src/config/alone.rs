@@ -27,8 +27,9 @@ impl Config {
         } else if itself.is_empty() {
             Some(format!(
                 "this node is a cluster of its own, although `join` names {others}: a directory that has a cluster \
-                 joins no other. If it is to be in their cluster, save what was written here with `torc export --all`, \
-                 stop it, empty its directory and start it again. If not, take them out of `join`"
+                 joins no other, and stops once they answer for one. If it is to be in their cluster, save what was \
+                 written here with `torc export --all`, stop it, empty its directory and start it again. If not, take \
+                 them out of `join`"
             ))
         } else {
             // New nodes with the same `join` list will join this one, so its data may well be the cluster's.

@@ -142,6 +142,59 @@ fn a_node_that_has_founded_alone_says_that_its_join_has_no_effect() {
     assert!(!warnings.contains("`join`"), "{warnings}");
 }
 
+/// It went on serving next to the cluster that it was meant for, and granted that one's locks a second time.
+#[test]
+#[ignore = "takes seconds: cargo xtask ci tests"]
+fn a_sole_member_does_not_serve_once_its_join_has_answered_for_another_cluster_and_keeps_its_data() {
+    let mut cluster = Cluster::configure(&small(2));
+    let [lone, other] = &mut cluster.nodes[..] else {
+        panic!("two nodes")
+    };
+    let address = other.peer_address();
+    let join = format!("--join={address}");
+    let serves = |node: &mut Node, flag: &str| {
+        node.start_with(&[flag]);
+        node.await_ready();
+    };
+    let ends = |node: &mut Node| {
+        assert_eq!(node.await_end().code(), Some(1));
+        let words = node.last_words();
+        assert!(words.contains(&address) && words.contains("without `join`"), "{words}");
+    };
+    let refuses_to_start = |node: &mut Node| {
+        let logged = node.log().len();
+        node.start_with(&[&join]);
+        ends(node);
+        assert!(!node.log()[logged..].contains("the node serves"));
+    };
+    serves(lone, "--join=");
+    lone.ask("PUT", "/v1/kv/strong/k", &[], b"v").expect(204);
+    lone.stop();
+    // The address is silent at first, and then answers.
+    serves(lone, &join);
+    serves(other, "--join=");
+    ends(lone);
+    other.stop();
+    refuses_to_start(lone);
+
+    serves(lone, "--join=");
+    assert_eq!(lone.get("/v1/kv/strong/k").expect(200).text(), "v");
+    lone.stop();
+    serves(other, "--join=");
+    refuses_to_start(lone);
+
+    // The other node was the mistake. Emptied, it joins this one.
+    other.stop();
+    std::fs::remove_dir_all(&other.dir).expect("its directory");
+    other.start_with(&[&format!("--join={}", lone.peer_address())]);
+    eventually("it waits for a cluster", WAIT, || {
+        other.log().contains("has no cluster yet")
+    });
+    serves(lone, &join);
+    other.await_ready();
+    assert_eq!(other.get("/v1/kv/strong/k").expect(200).text(), "v");
+}
+
 #[test]
 #[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_wiped_first_node_founds_no_second_cluster() {

@@ -5,7 +5,7 @@
 
 use crate::base::id::NodeId;
 use crate::base::mutants::{Mutant, active};
-use crate::cluster::handshake::{Hello, Origin, Rejection, Standing, check};
+use crate::cluster::handshake::{Hello, Origin, Rejection, Reply, Standing, check};
 use crate::cluster::{Arrival, Cluster, Command, Member, Refusal, Snapshot};
 use crate::model::seal::Seals;
 
@@ -156,6 +156,31 @@ impl JoinGate<'_> {
         // Neither side may stop the other's nodes, so a removed node is not believed.
         let has_a_say = |its: Standing| its.cluster == self.cluster.id() && !self.cluster.was_removed(its.node);
         teller.standing.is_some_and(has_a_say)
+    }
+
+    /// True if this node is its cluster's only member.
+    #[must_use]
+    pub fn is_alone(&self) -> bool {
+        self.cluster
+            .members()
+            .all(|(id, member)| id == self.id || member.is_gone)
+    }
+
+    /// The address of `join` that keeps this node from serving. A node that is alone while such an address answers for
+    /// another cluster was meant to be in that one, and would grant its locks a second time. A cluster of several
+    /// members is no such slip, and must not stop for one stale address.
+    ///
+    /// `round` has each address with its reply, if any. `earlier` has answered for another cluster before, and counts
+    /// until it answers otherwise.
+    #[must_use]
+    pub fn other_cluster<'r>(&self, round: &'r [(String, Option<Reply>)], earlier: Option<&str>) -> Option<&'r str> {
+        // A node without a cluster never refuses, and this node's cluster has no other member that could.
+        let is_of_other = |(address, reply): &&(String, Option<Reply>)| match reply {
+            Some(reply) => matches!(reply, Reply::Refused(_)),
+            None => earlier == Some(address.as_str()),
+        };
+        let (address, _) = round.iter().find(is_of_other)?;
+        self.is_alone().then_some(address.as_str())
     }
 
     /// True if this node is leaving and no partition needs it. Only then is its removal an orderly end.

@@ -331,3 +331,31 @@ fn a_dismissal_is_believed_of_members_old_and_new_and_of_nobody_else() {
     assert!(!believes(joiner(1)), "it has no cluster");
     assert!(!believes(foreign));
 }
+
+#[test]
+fn only_a_sole_member_stops_for_another_cluster_and_silence_does_not_take_that_back() {
+    let stops = |removed: &[u32], reply: Option<Reply>, earlier| {
+        let gate = JoinGate {
+            id: NodeId(1),
+            own: &joiner(1),
+            cluster: &snapshot(CLUSTER_ID, removed).cluster,
+            seals: &Seals::public(),
+        };
+        let round = [("silent".to_owned(), None), ("there".to_owned(), reply)];
+        gate.other_cluster(&round, earlier) == Some("there")
+    };
+    let refusal = Some(Reply::Refused(Rejection::OtherCluster.to_string()));
+    assert!(stops(&[2, 3, 4], refusal.clone(), None));
+    assert!(!stops(&[3, 4], refusal, None));
+    assert!(stops(&[2, 3, 4], None, Some("there")));
+    assert!(!stops(&[2, 3, 4], None, Some("no longer in `join`")));
+    // A node without a cluster may be about to join this one, and so may one with the wrong cluster name.
+    for cluster in ["torc", "other"] {
+        let mut waiting = Bootstrap::new(Hello {
+            cluster: cluster.into(),
+            ..joiner(5)
+        });
+        let reply = waiting.reply(&member(1, 1, None), &Seals::public(), Origin::Network);
+        assert!(!stops(&[2, 3, 4], Some(reply), Some("there")));
+    }
+}

@@ -31,7 +31,7 @@ use crate::shell::lifecycle::stop;
 use crate::shell::links::Links;
 use crate::shell::listeners::shard_threads::Shards;
 use crate::shell::net::ports::Ports;
-use crate::shell::peers::{self, Membership};
+use crate::shell::peers::{self, JoinCheck, Membership};
 use crate::shell::resp::scripts::Scripts;
 use crate::shell::security::Security;
 use crate::shell::shared::{SharedState, StartFacts};
@@ -179,6 +179,13 @@ async fn serve_until_stopped(shell: &Rc<Shell>, ports: Ports, mut stop: Stop) ->
     tokio::task::spawn_local(autoscaler::drive(Rc::clone(shell)));
     health::start(shell);
     let membership = Membership::start(shell, peers);
+    // The first check comes before any client is served, and after the peer port answers: `join` may name this node.
+    let mut join_check = JoinCheck::new(&membership);
+    if let Err(refusal) = join_check.run().await {
+        stop::drain(shell, &shards, DRAIN_TIME_MAX).await;
+        let _ = stop::finish(shell, &shards);
+        return Err(refusal);
+    }
     let accepting = tokio::task::spawn_local(listeners::accept_clients(Rc::clone(shell), Rc::clone(&shards), clients));
     tracing::info!(
         http = config.address(HTTP_PORT),
@@ -191,7 +198,12 @@ async fn serve_until_stopped(shell: &Rc<Shell>, ports: Ports, mut stop: Stop) ->
     );
     tokio::task::spawn_local(readiness::log_when_ready(Rc::clone(shell)));
     tokio::task::spawn_local(readiness::show_readiness(Rc::clone(shell)));
+    let mut refusal = None;
     let StopRequest { reason, time_max } = tokio::select! {
+        failure = join_check.failure() => {
+            refusal = Some(failure);
+            StopRequest { reason: "its `join` names another cluster", time_max: DRAIN_TIME_MAX }
+        }
         asked = stop.asked() => asked,
         () = membership.ended() => StopRequest { reason: "it is no member any more", time_max: DRAIN_TIME_MAX },
     };
@@ -202,6 +214,9 @@ async fn serve_until_stopped(shell: &Rc<Shell>, ports: Ports, mut stop: Stop) ->
     accepting.abort();
     stop::drain(shell, &shards, time_max.saturating_sub(began.elapsed())).await;
     let code = stop::finish(shell, &shards);
+    if let Some(refusal) = refusal {
+        return Err(refusal);
+    }
     membership
         .departure()
         .map_or(Ok(code), |departure| stop::tell_departure(departure, config))

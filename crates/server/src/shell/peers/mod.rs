@@ -1,5 +1,5 @@
 //! Membership: how this node joins a cluster, finds the others, and learns that it was removed.
-//! `torc_core::cluster::handshake` decides; this module has the sockets, the timers and two small files.
+//! `torc_core::cluster::handshake` decides; this module has the sockets, the timers and a few small files.
 //!
 //! Nodes exchange a *hello* in each handshake: a description of the sender, with its *standing* (cluster id, node id
 //! and version of the ring) if it is a member. The *ring* is the cluster's current state. A connection that two members
@@ -10,6 +10,7 @@ mod bootstrap;
 mod connection;
 mod dial;
 mod handshake;
+mod join_check;
 mod remembered;
 mod startup;
 mod transport;
@@ -36,6 +37,7 @@ use crate::shell::clients;
 use crate::shell::state::Shell;
 use crate::shell::system::random::seed;
 pub use bootstrap::{enter, resume};
+pub use join_check::JoinCheck;
 pub use remembered::knows_others;
 
 /// How often a node proposes its new address or release until the cluster shows it.
