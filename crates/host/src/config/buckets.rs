@@ -30,6 +30,7 @@ pub struct BucketConfig {
     pub n: Option<u8>,
     pub r: Option<String>,
     pub w: Option<String>,
+    pub strict: Option<bool>,
     pub conflict: Option<String>,
     pub durability: Option<String>,
     pub storage: Option<String>,
@@ -49,6 +50,7 @@ impl BucketConfig {
         self.conflict.is_some()
             || self.r.is_some()
             || self.w.is_some()
+            || self.strict == Some(true)
             || self.siblings_max.is_some()
             || self.durability.as_deref() == Some("buffered")
             || self.storage.as_deref() == Some("memory")
@@ -82,6 +84,7 @@ impl BucketConfig {
         bucket.n = self.n.unwrap_or(bucket.n);
         bucket.r = self.r.as_deref().and_then(QuorumSize::parse).unwrap_or(bucket.r);
         bucket.w = self.w.as_deref().and_then(QuorumSize::parse).unwrap_or(bucket.w);
+        bucket.strict = self.strict.unwrap_or(bucket.strict);
         bucket.ttl_seconds = self.ttl_seconds;
         bucket.value_bytes_max = self.value_bytes_max.unwrap_or(bucket.value_bytes_max);
         bucket.siblings_max = self.siblings_max.unwrap_or(bucket.siblings_max);
@@ -137,6 +140,7 @@ impl Config {
         let is_known = |bucket: &Bucket| {
             (bucket.conflict != Conflict::Merge || all_have(features::MERGING))
                 && (bucket.api != Api::Etcd || all_have(features::ETCD))
+                && (!bucket.strict || all_have(features::RELEASE_0_6))
         };
         let mut buckets = self.all_buckets();
         buckets.retain(|bucket| bucket.id.0 <= FOUNDING_ID_MAX && is_known(bucket));

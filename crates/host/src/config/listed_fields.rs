@@ -30,7 +30,7 @@ pub const LISTED_FIELDS: &[Field] = &[
         "buckets.mode",
         Kind::Choice(&["available", "consistent"]),
         "available",
-        "Or `consistent`, which ignores `r`, `w`, `conflict`, `durability`, `storage` and `siblings_max`",
+        "Or `consistent`, which ignores `r`, `w`, `strict`, `conflict`, `durability`, `storage` and `siblings_max`",
     ),
     field(
         "buckets.api",
@@ -55,6 +55,12 @@ pub const LISTED_FIELDS: &[Field] = &[
         Kind::Quorum,
         "quorum",
         "Acknowledgements that a write waits for",
+    ),
+    field(
+        "buckets.strict",
+        Kind::Flag,
+        "false",
+        "Whether requests are [strict](../guide/buckets.md#sloppy-and-strict-quorums) by default",
     ),
     field(
         "buckets.conflict",

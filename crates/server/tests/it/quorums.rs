@@ -1,6 +1,6 @@
 //! What is promised with a node down or cut off: clear refusals, and no write lost.
 
-use crate::harness::{Cluster, eventually};
+use crate::harness::{Cluster, Reply, Settings, eventually, torc_with};
 use std::time::Duration;
 
 #[test]
@@ -104,4 +104,44 @@ fn a_cut_off_node_answers_in_time_and_says_that_the_outcome_is_unknown() {
         (&2.into(), &1.into()),
         "{error}"
     );
+}
+
+#[test]
+#[ignore = "takes seconds: cargo xtask ci tests"]
+fn no_fallback_counts_for_the_redis_clients_of_a_strict_bucket() {
+    let mut cluster = Cluster::start(&Settings {
+        nodes: 4,
+        tables: "[[buckets]]\nname = \"listed\"\nconflict = \"lww\"\nstrict = true\n",
+        ..Settings::default()
+    });
+    assert_eq!(cluster[0].json("/v1/buckets/listed")["strict"], true);
+    let create = ["bucket", "create", "--strict", "b", "--conflict", "lww", "--w", "all"];
+    assert!(torc_with(&cluster, 0, &create, b"").status.success());
+    let ring = cluster[0].json("/v1/ring?key=k&bucket=b");
+    let is_replica = |at: &usize| (ring["homes"].as_array().expect("homes").iter()).any(|it| *it == cluster[*at].name);
+    let (replicas, others): (Vec<_>, Vec<_>) = (0..4).partition(is_replica);
+    let asked = others[0];
+    let mut client = cluster[asked].database(0);
+    eventually("the node has the bucket", Duration::from_secs(20), || {
+        !matches!(client.call("TORC.USE b"), Reply::Error(_))
+    });
+    assert_eq!(client.call("HSET h f v"), Reply::Integer(1));
+    for line in ["HLEN h", "EXISTS h", "DBSIZE"] {
+        assert_eq!(client.call(line), Reply::Integer(1), "{line}");
+    }
+
+    cluster[replicas[2]].kill();
+    let mut is_refused = |line: &str| matches!(client.call(line), Reply::Error(why) if why.starts_with("NOREPLICAS"));
+    eventually("the replica is known to be away", Duration::from_secs(60), || {
+        is_refused("SET k v")
+    });
+    eventually("a request that asks for it is sloppy", Duration::from_secs(60), || {
+        cluster[asked].ask("PUT", "/v1/kv/b/k?strict=false", &[], b"v").status == 204
+    });
+    for line in ["SET k v", "MSET k v k w", "APPEND k v", "DEL k"] {
+        assert!(is_refused(line), "{line}");
+    }
+    let set = ["bucket", "set", "b", "--strict=false"];
+    assert!(torc_with(&cluster, asked, &set, b"").status.success());
+    assert_eq!(client.call("SET k v").text(), "OK");
 }

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use torc_core::base::features;
 use torc_core::cluster::ring::Wanted;
 use torc_core::cluster::{BucketHistory, Cluster, Command, NameUse, RevisionClock};
 use torc_core::model::bucket::Bucket;
@@ -216,6 +217,9 @@ fn is_as_listed(bucket: &Bucket, listed: &Bucket) -> bool {
 /// The command that creates the bucket, or why the group would refuse it.
 async fn creation_of(shell: &Shell, bucket: &Bucket, cluster: &Arc<Cluster>) -> Result<Command, String> {
     let mut bucket = bucket.clone();
+    if cluster.has_feature(features::RELEASE_0_5) {
+        bucket.let_ttl_cover_all();
+    }
     let cluster = Arc::clone(cluster);
     let stamp = revision_stamp(shell);
     stamp(&mut bucket, &cluster);
