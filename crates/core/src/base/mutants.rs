@@ -67,6 +67,8 @@ torc_txn::planted_bugs! {
     FailedProgramWrites: Scenario("programs::a_transaction_needs_more_than_it_has_read"),
     /// A program takes a field that was not read for one that is absent.
     ProgramRunsUndecided: Scenario("programs::a_transaction_needs_more_than_it_has_read"),
+    /// A transaction reads one of a key's siblings, and deletes them all.
+    ProgramOverlooksSiblings: Scenario("programs::a_transaction_meets_siblings"),
     /// A transaction that resets what it has read runs in its client's data centre, and not at the key's primary.
     DrainRunsAnywhere: Scenario("programs::two_data_centres_drain_a_counter"),
     /// A `DEL` or `GETSET` erases all shares and fields that began before it.

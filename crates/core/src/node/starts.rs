@@ -89,7 +89,7 @@ impl Node {
         Some(Meta { id, origin, deadline })
     }
 
-    /// Lets this node run transactions and scripts on the keys of merging buckets. Without a runner it refuses them.
+    /// Lets this node run transactions and scripts on the keys of available buckets. Without a runner it refuses them.
     pub fn set_program_runner(&mut self, runner: Rc<dyn ProgramRunner>) {
         self.site.program_runner = Some(runner);
     }

@@ -1,5 +1,5 @@
-//! Programs: what a merging bucket runs on one key as one update. This file has their code, and the commands that they
-//! may contain. `runner.rs` runs them at the key's coordinator.
+//! Programs: what an available bucket runs on one key as one update. This file has their code, and the commands that
+//! they may contain. `runner.rs` runs them at the key's coordinator.
 //!
 //! The code is a byte for its kind, and then commands, each as a count and that many words. A script is one such list:
 //! its name, its source and its arguments.
@@ -99,6 +99,14 @@ impl Effect {
         )
     }
 
+    /// True if a full bucket refuses it.
+    pub(crate) fn adds(self) -> bool {
+        matches!(
+            self,
+            Self::Counts | Self::CountsField | Self::Adds | Self::Sets | Self::Rewrites
+        )
+    }
+
     pub(crate) fn resets(self) -> bool {
         matches!(
             self,
@@ -137,7 +145,7 @@ pub(crate) fn of_transaction<'a>(commands: impl Iterator<Item = (&'a str, Args<'
         program.fields.extend(named);
         program.counts |= matches!(effect, Effect::Counts | Effect::CountsField);
         program.deletes |= matches!(effect, Effect::Deletes | Effect::Takes);
-        program.adds |= effect.writes() && !matches!(effect, Effect::Removes | Effect::Deletes | Effect::Takes);
+        program.adds |= effect.adds();
     }
     program.fields.sort_unstable();
     program.fields.dedup();

@@ -4,6 +4,7 @@ mod harness;
 
 mod addresses;
 mod anti_entropy;
+mod available_transactions;
 mod backups;
 mod busy_transfers;
 mod changes;

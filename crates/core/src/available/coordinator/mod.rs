@@ -37,6 +37,7 @@ pub(crate) mod repair_damage;
 pub(crate) mod replica_choice;
 pub(crate) mod replicate;
 pub(crate) mod ring_mismatch;
+pub(crate) mod siblings_key;
 pub(crate) mod update;
 pub(crate) mod update_retry;
 pub(crate) mod validate;

@@ -18,6 +18,7 @@ use crate::available::coordinator::fold;
 use crate::available::coordinator::lifecycle::{Meta, OperationProgress, Started};
 use crate::available::coordinator::read_round::{RoundState, Sources};
 use crate::available::coordinator::replicate::{StampedBy, Write};
+use crate::available::coordinator::siblings_key::SiblingsKey;
 use crate::available::coordinator::update_retry::Earlier;
 use crate::available::coordinator::validate::{self, CheckedTarget};
 use crate::available::coordinator::view::Gathering;
@@ -318,6 +319,9 @@ impl Updating {
         let Some(mut gathering) = self.gathered.take() else {
             return OperationProgress::Continue;
         };
+        if self.plan.bucket.conflict == Conflict::Siblings {
+            return self.compute_on_siblings(&gathering, site);
+        }
         if self.command.update.counts() {
             (gathering.records.iter()).for_each(|(key, record)| fold::ask_if_long(key, record, site));
         }
@@ -356,7 +360,9 @@ impl Updating {
         };
         let conflict = self.plan.bucket.conflict;
         let mut apply = |update: &Update, is_last| match (update, &mut programs) {
-            (Update::Program(program), Some(programs)) => programs.apply(program, &mut chain, &mut timestamps),
+            (Update::Program(program), Some(programs)) => {
+                programs.apply(program, &mut chain, conflict, &mut timestamps)
+            }
             _ => chain.apply_steps(update, conflict, is_last, &mut timestamps),
         };
         self.share.set(apply(&self.command.update, coalesced.is_empty()));
@@ -393,6 +399,26 @@ impl Updating {
             self.plan.replicas = site.routing.replicas_of(&self.plan.key);
         }
         let attempt = self.round.begin(&self.plan);
+        site.ask_change(attempt, changes, self.round.write.space, self.meta.deadline);
+        OperationProgress::Continue
+    }
+
+    /// Runs programs, the only updates of a bucket that keeps siblings. Their put is never superseded.
+    fn compute_on_siblings(&mut self, gathering: &Gathering, site: &mut Site) -> OperationProgress {
+        let programs = site.programs_of(&self.command);
+        let mut key = SiblingsKey::new(gathering.own_record().cloned(), &self.plan.bucket, site.expiry_wall());
+        self.share.set(key.apply(&self.command.update, programs.as_ref()));
+        for update in self.coalesced.coalesce(&self.group, key.value_bytes(), site) {
+            let reply = key.apply(&update.waiting.command.update, programs.as_ref());
+            update.share.set(reply);
+        }
+        let Some(put) = key.into_put() else {
+            gathering.repair(site);
+            return self.answer(gathering.answered, site);
+        };
+        self.stage = Stage::Writing;
+        let attempt = self.round.begin(&self.plan);
+        let changes = vec![(self.plan.key.clone(), Change::Put(Box::new(put)))];
         site.ask_change(attempt, changes, self.round.write.space, self.meta.deadline);
         OperationProgress::Continue
     }

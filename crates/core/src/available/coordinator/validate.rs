@@ -184,7 +184,10 @@ pub(crate) fn update(update: &Update, bucket: &Bucket) -> Result<(), Failure> {
             bucket.name
         ))));
     }
-    lww_only(bucket, "this command")
+    match update {
+        Update::Program(_) => Ok(()),
+        _ => lww_only(bucket, "this command"),
+    }
 }
 
 /// Refuses a command that names more hash fields than the node may read or write at once.

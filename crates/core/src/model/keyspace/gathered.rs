@@ -304,7 +304,7 @@ pub(crate) fn second_read(update: &Update, gathered: &Gathered, wall: Wall, conf
         | Update::Del
         | Update::Expire { .. }
         | Update::Persist => return None,
-        Update::Program(program) => return program.further_read(gathered, wall),
+        Update::Program(program) => return program.further_read(gathered, wall, conflict),
         Update::Chain(steps) => return read_for_step(steps.0.first()?, gathered, wall, conflict),
     };
     // A counter needs no total for this.

@@ -248,8 +248,8 @@ pub enum Update {
     /// ends before a step that is refused or needs a further read, and the client sends the rest again. If its first
     /// step is refused, that is the chain's outcome.
     Chain(Steps<Update>),
-    /// A transaction's commands on the key, or a script. It needs a merging bucket and the feature `RELEASE_0_5`, and
-    /// answers what its runner returns.
+    /// A transaction's commands on the key, or a script. It needs the feature `RELEASE_0_5` in a merging bucket, and
+    /// `RELEASE_0_6` in any other. It answers what its runner returns.
     Program(Box<Program>),
 }
 
@@ -311,7 +311,7 @@ impl Update {
     #[must_use]
     pub fn needs_merging(&self) -> bool {
         let is_of_set = |step: &Self| matches!(step, Self::SetAdd(_) | Self::SetAddEach(_) | Self::SetRemove(_));
-        matches!(self, Self::Program(_)) || self.steps().iter().any(|step| step.is_increment() || is_of_set(step))
+        self.steps().iter().any(|step| step.is_increment() || is_of_set(step))
     }
 
     /// True if it rewrites or hands out the old value. Two of these lose one another unless one replica runs both.

@@ -69,6 +69,10 @@ pub trait ProgramKey {
     /// The update is refused, and has changed nothing.
     fn update(&mut self, update: &Update) -> Result<UpdateReply, Cause>;
     fn view(&mut self, want: &Want) -> KeyView;
+    /// True if the key has several values, of which a view shows only one.
+    fn has_siblings(&self) -> bool {
+        false
+    }
     /// Counts the runner's own work.
     fn charge(&mut self, work_us: usize);
     /// True if the program has worked for too long or needs records that were not read, and so will be taken back.
@@ -83,13 +87,13 @@ impl Program {
     }
 
     /// What else to read, once the head and the named fields are known.
-    pub(super) fn further_read(&self, gathered: &Gathered, wall: Wall) -> Option<Want> {
-        if is_whole(gathered, wall) {
+    pub(super) fn further_read(&self, gathered: &Gathered, wall: Wall, conflict: Conflict) -> Option<Want> {
+        if conflict == Conflict::Siblings || is_whole(gathered, wall) {
             return None;
         }
         if !self.reads_all {
             let step = if self.deletes { Update::Del } else { Update::Persist };
-            return read_for_step(&step, gathered, wall, Conflict::Merge);
+            return read_for_step(&step, gathered, wall, conflict);
         }
         let bytes = |(name, field): (&Bytes, &Arc<LwwRecord>)| FIELD_BYTES + name.len() + field.payload.bytes();
         let head = Head::of(gathered, wall);
@@ -124,6 +128,18 @@ impl Programs {
         }
     }
 
+    /// Runs a program on a key that is not made of last-writer-wins registers.
+    ///
+    /// # Errors
+    /// The program has failed, or has worked for too long. The caller must take back what it has done.
+    pub(crate) fn run(&self, program: &Program, key: &mut dyn ProgramKey) -> Result<UpdateReply, Cause> {
+        let reply = self.runner.run(&program.code, &self.call, key)?;
+        if key.is_stopped() {
+            return Err(too_much_work());
+        }
+        Ok(UpdateReply::Value(Some(reply)))
+    }
+
     /// Runs the next program, and returns its reply.
     ///
     /// # Errors
@@ -132,12 +148,14 @@ impl Programs {
         &mut self,
         program: &Program,
         chain: &mut Chain<'_>,
+        conflict: Conflict,
         timestamps: &mut dyn NextTimestamp,
     ) -> Result<UpdateReply, Cause> {
         let before = (chain.gathered.clone(), chain.writes.clone());
         let mut key = RunningKey {
             program,
             chain,
+            conflict,
             timestamps,
             work_us: &mut self.work_us,
             is_undecided: false,
@@ -151,11 +169,7 @@ impl Programs {
             _ if key.is_undecided || has_many_writes => Err(Cause::ResultTooLarge {
                 limit: FIELDS_BYTES_MAX as u64,
             }),
-            _ if key.is_stopped() => Err(Cause::BadRequest(format!(
-                "in an available bucket a script or a transaction may work for about {} ms on one key, so nothing was \
-                 written; do less at a time, or use a consistent bucket",
-                PROGRAM_WORK_US_MAX / 1_000
-            ))),
+            _ if key.is_stopped() => Err(too_much_work()),
             Ok(reply) => return Ok(UpdateReply::Value(Some(reply))),
             Err(cause) => Err(cause),
         };
@@ -166,9 +180,18 @@ impl Programs {
     }
 }
 
+fn too_much_work() -> Cause {
+    Cause::BadRequest(format!(
+        "in an available bucket a script or a transaction may work for about {} ms on one key, so nothing was written; \
+         do less at a time, or use a consistent bucket",
+        PROGRAM_WORK_US_MAX / 1_000
+    ))
+}
+
 struct RunningKey<'a, 'b> {
     program: &'a Program,
     chain: &'a mut Chain<'b>,
+    conflict: Conflict,
     timestamps: &'a mut dyn NextTimestamp,
     work_us: &'a mut usize,
     /// A step has needed records that were not read.
@@ -193,12 +216,15 @@ impl RunningKey<'_, '_> {
 
 impl ProgramKey for RunningKey<'_, '_> {
     fn update(&mut self, update: &Update) -> Result<UpdateReply, Cause> {
+        if update.needs_merging() && self.conflict != Conflict::Merge {
+            return Err(Cause::WrongMode("this bucket has no counters or sets".into()));
+        }
         self.begin_step(&want_of(update));
         let mut timestamps = StepTimestamps {
             of_update: self.timestamps,
             drains: self.program.drains,
         };
-        let reply = self.chain.apply_step(update, Conflict::Merge, false, &mut timestamps);
+        let reply = self.chain.apply_step(update, self.conflict, false, &mut timestamps);
         self.is_undecided |= reply.is_none();
         reply.unwrap_or(Ok(UpdateReply::Done))
     }

@@ -1,43 +1,23 @@
-//! A transaction in a merging bucket. In each *run* of commands on one key each, those on the same key form a *group*,
-//! which runs as one [program]. The commands outside the groups then run as in a pipeline.
+//! Runs the [groups](super::grouping) of a transaction in an available bucket. The commands outside the groups then run
+//! as in a pipeline.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
-use bytes::Bytes;
-use torc_core::base::limits::{PROGRAM_BYTES_MAX, STEP_RECORDS_MAX};
-use torc_core::model::command::{Command, CommandBatch, UpdateKey};
-use torc_core::model::keyspace::Update;
+use torc_core::base::limits::{BATCH_ITEMS_MAX, STEP_RECORDS_MAX};
+use torc_core::model::command::{Command, CommandBatch};
+use torc_core::model::keyspace::KeyView;
 use torc_core::model::outcome::{Cause, Certainty, Failure, Outcome};
+use torc_core::model::quorum::QuorumSize;
 use torc_redis::Reply;
 
+use crate::resp::answer::grouping::{Group, QueuedCommand, groups_of};
 use crate::resp::answer::programs::RunningProgram;
 use crate::resp::host::scope::Scope;
-use crate::resp::program::{self, CodeReader, Effect, effect_of};
 use crate::resp::session::Session;
-use crate::resp::table::CommandSpec;
-use crate::resp::wire::args::OwnedArgs;
 use crate::resp::wire::refused::of_failure;
 
-/// So many groups run at a time. The memory for replies is checked in between.
-const GROUPS_AT_ONCE: usize = 64;
-
-/// A command of a run.
-#[derive(Debug)]
-pub(crate) struct QueuedCommand {
-    pub spec: &'static CommandSpec,
-    pub words: OwnedArgs,
-    /// `None` until its group has run, and for good if it is to run alone.
-    pub reply: Option<Reply>,
-}
-
-#[derive(Debug)]
-struct Group {
-    /// The indexes of its commands in the run.
-    members: Vec<usize>,
-    program: RunningProgram,
-    /// It resets a value that it has read, so run one by one its commands could lose another client's write.
-    drains: bool,
-}
+/// So many groups that read run at a time. The memory for replies is checked in between.
+const READING_GROUPS_MAX: usize = 64;
 
 #[derive(Debug)]
 pub(crate) struct Grouped {
@@ -51,11 +31,19 @@ pub(crate) struct Grouped {
 }
 
 impl Grouped {
-    pub(crate) fn new(commands: Vec<QueuedCommand>, scope: Scope, since_us: u64) -> Self {
-        let mut by_key = BTreeMap::<Bytes, Vec<usize>>::new();
-        for (index, command) in commands.iter().enumerate() {
-            by_key.entry(command.words.args().bytes(1)).or_default().push(index);
-        }
+    /// The groups of a run in a bucket with the read quorum `r`.
+    ///
+    /// # Errors
+    /// The commands, if those on several keys must run alone.
+    pub(crate) fn new(
+        commands: Vec<QueuedCommand>,
+        scope: Scope,
+        r: QuorumSize,
+        since_us: u64,
+    ) -> Result<Self, Vec<QueuedCommand>> {
+        let Some(groups) = groups_of(&commands, scope, r) else {
+            return Err(commands);
+        };
         let mut grouped = Self {
             commands,
             groups: VecDeque::new(),
@@ -63,50 +51,13 @@ impl Grouped {
             reply_bytes: 0,
             since_us,
         };
-        for (key, members) in by_key.into_iter().filter(|(_, members)| members.len() > 1) {
-            grouped.add_group(key, members, scope);
-        }
-        grouped
-    }
-
-    fn add_group(&mut self, key: Bytes, members: Vec<usize>, scope: Scope) {
-        let commands = members.iter().map(|&index| &self.commands[index]);
-        let commands = commands.map(|command| (command.spec.name, command.words.args()));
-        let mut effects = commands.clone().filter_map(|(name, args)| effect_of(name, args));
-        if !effects.clone().any(Effect::writes) {
-            return;
-        }
-        // A far too large group is not even looked at closely, since that would hold up the thread.
-        let sizes = members.iter().map(|&index| &self.commands[index].words);
-        let is_huge = sizes.clone().map(OwnedArgs::weight).sum::<usize>() > PROGRAM_BYTES_MAX
-            || sizes.clone().any(|words| words.args().len() > CodeReader::WORDS_MAX);
-        if is_huge {
-            if effects.any(Effect::reads) && effects.any(Effect::resets) {
-                self.fail(&members, &too_large());
+        for group in groups {
+            match group.program {
+                Some(_) => grouped.groups.push_back(group),
+                None => grouped.fail(&group, &too_large()),
             }
-            return;
         }
-        let (program, drains) = program::of_transaction(commands);
-        // HLEN alone costs the same at any size, so only a drain is worth a read of all fields.
-        if program.reads_all && !program.drains {
-            return;
-        }
-        if program.fields.len() > STEP_RECORDS_MAX as usize {
-            if drains {
-                self.fail(&members, &too_large());
-            }
-            return;
-        }
-        let program = RunningProgram::new(UpdateKey {
-            target: scope.target(key),
-            update: Update::Program(Box::new(program)),
-            options: scope.options,
-        });
-        self.groups.push_back(Group {
-            members,
-            program,
-            drains,
-        });
+        Ok(grouped)
     }
 
     /// The request that runs the next groups; `None` once all have their outcomes. Without `has_room` for further
@@ -115,15 +66,19 @@ impl Grouped {
         while !has_room && let Some(group) = self.groups.pop_front() {
             self.on_failure(&group, &Failure::refused(Cause::NoMemory));
         }
-        self.running = self.groups.len().min(GROUPS_AT_ONCE);
-        let mut commands = Vec::from_iter(
-            self.groups
-                .iter()
-                .take(self.running)
-                .map(|group| group.program.command()),
-        );
-        match self.running {
-            0 | 1 => commands.pop(),
+        let mut commands = Vec::new();
+        let mut reading = 0;
+        for group in self.groups.iter().take(BATCH_ITEMS_MAX) {
+            reading += usize::from(group.reads);
+            if reading > READING_GROUPS_MAX {
+                break;
+            }
+            let program = || group.program.as_ref().map(RunningProgram::command);
+            commands.extend(group.sizing.clone().or_else(program));
+        }
+        self.running = commands.len();
+        match commands[..] {
+            [] | [Command::Update(_)] => commands.pop(),
             _ => Some(Command::Batch(CommandBatch { commands })),
         }
     }
@@ -136,40 +91,63 @@ impl Grouped {
         };
         for outcome in outcomes {
             let mut group = self.groups.pop_front().expect("each outcome has its group");
-            if let Outcome::Updated(reply, _) = &outcome {
-                self.reply_bytes += reply.value_bytes();
+            if group.sizing.take().is_none() {
+                self.on_program(group, outcome, session);
+            } else if !is_of_large_key(&outcome) {
+                self.groups.push_back(group);
             }
-            match group.program.replies(outcome, group.members.len(), session) {
-                None => self.groups.push_back(group),
-                Some(Err(failure)) => self.on_failure(&group, &failure),
-                Some(Ok(replies)) => {
-                    for (&index, reply) in group.members.iter().zip(replies) {
-                        self.commands[index].reply = Some(reply);
-                    }
+        }
+    }
+
+    fn on_program(&mut self, mut group: Group, outcome: Outcome, session: &mut Session) {
+        if let Outcome::Updated(reply, _) = &outcome {
+            self.reply_bytes += reply.value_bytes();
+        }
+        let written_at = session.last_written_at;
+        let program = group.program.as_mut().expect("only groups with a program run");
+        let replies = program.replies(outcome, group.members.len(), session);
+        if !group.writes {
+            session.last_written_at = written_at;
+        }
+        match replies {
+            None => self.groups.push_back(group),
+            Some(Err(failure)) => self.on_failure(&group, &failure),
+            Some(Ok(replies)) => {
+                for (member, reply) in group.members.iter().zip(replies) {
+                    self.commands[member.command].replies.insert(member.key, reply);
                 }
             }
         }
     }
 
-    /// The commands of a group that has done nothing run one by one, where each may still succeed. Those of a drain
-    /// must not, and after a timeout the client would hear nothing until the last had timed out too.
+    /// All commands of a group fail with it, unless it is only too large. Then they run one by one, if they may.
     fn on_failure(&mut self, group: &Group, failure: &Failure) {
-        let is_late = matches!(failure.cause, Cause::Deadline { .. } | Cause::Busy { .. });
+        let is_refused = failure.certainty == Certainty::NotApplied;
         match failure.cause {
-            Cause::ResultTooLarge { .. } if group.drains && failure.certainty == Certainty::NotApplied => {
-                self.fail(&group.members, &too_large());
-            }
-            _ if group.drains || is_late || failure.certainty == Certainty::Unknown => {
-                self.fail(&group.members, &of_failure(failure));
-            }
-            _ => {}
+            Cause::ResultTooLarge { .. } | Cause::BadRequest(_) | Cause::NoMemory
+                if is_refused && !group.is_indivisible => {}
+            Cause::ResultTooLarge { .. } if is_refused => self.fail(group, &too_large()),
+            _ => self.fail(group, &of_failure(failure)),
         }
     }
 
-    fn fail(&mut self, members: &[usize], error: &str) {
-        for &index in members {
-            self.commands[index].reply = Some(Reply::error(error));
+    fn fail(&mut self, group: &Group, error: &str) {
+        for member in &group.members {
+            let replies = &mut self.commands[member.command].replies;
+            replies.insert(member.key, Reply::error(error));
         }
+    }
+}
+
+/// True if the outcome of a count shows more fields than one step reads.
+fn is_of_large_key(outcome: &Outcome) -> bool {
+    match outcome {
+        Outcome::Keys(page) => page.counted > u64::from(STEP_RECORDS_MAX),
+        Outcome::View(view, _) => matches!(
+            **view,
+            KeyView::Hash { next: Some(_), .. } | KeyView::Set { next: Some(_), .. }
+        ),
+        _ => false,
     }
 }
 

@@ -12,6 +12,7 @@ mod field;
 mod flush_all;
 mod gather;
 mod grouped;
+mod grouping;
 mod hash;
 mod hash_scan;
 mod items;
@@ -38,6 +39,7 @@ use crate::resp::consistent::job::JobRun;
 use crate::resp::host::request::HostRequest;
 use crate::resp::host::scope::Scope;
 use crate::resp::session::Session;
+use crate::resp::session::transaction::Transaction;
 use crate::resp::wire::refused::{Refused, of_failure};
 use crate::resp::wire::writer::Writer;
 
@@ -46,7 +48,8 @@ pub(crate) use count::Count;
 pub(crate) use encoding::Encoding;
 pub(crate) use flush_all::FlushAll;
 pub(crate) use gather::{Gather, Gathering};
-pub(crate) use grouped::{Grouped, QueuedCommand};
+pub(crate) use grouped::Grouped;
+pub(crate) use grouping::{QueuedCommand, Role};
 pub(crate) use hash::AllFields;
 pub(crate) use hash::{Fields, HashPart};
 pub(crate) use hash_scan::HashScan;
@@ -139,7 +142,9 @@ pub(crate) enum Answer {
     Joined(Box<Joined>),
     /// EVAL and EVALSHA in a merging bucket.
     Script(Box<RunningProgram>),
-    /// A part of a transaction in a merging bucket. The connection handles its outcomes.
+    /// EXEC in an available bucket, while it asks the bucket's quotas. The connection handles the outcome.
+    Admitting(Box<Transaction>),
+    /// A part of a transaction in an available bucket. The connection handles its outcomes.
     Grouped(Box<Grouped>),
     /// TORC.GET. The seal signs the causal context in the reply, so that it fits only this key.
     Siblings(Box<Seal>),

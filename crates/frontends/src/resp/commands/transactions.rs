@@ -1,7 +1,7 @@
 //! MULTI, EXEC, DISCARD, WATCH. In a consistent bucket the queued commands go to the leader as one *job*, which is
-//! atomic and isolated. In an available bucket they run as a pipeline does, and other clients may read and write in
-//! between, except that a merging bucket runs those on one key as one update.
+//! atomic and isolated. In an available bucket those on one key run as one update.
 
+mod available;
 pub(crate) mod job;
 
 use std::sync::Arc;
@@ -18,7 +18,7 @@ use crate::resp::consistent::job::{JobPurpose, JobRun};
 use crate::resp::host::Host;
 use crate::resp::session::Session;
 use crate::resp::session::choice::BucketChoice;
-use crate::resp::session::transaction::{Checked, TRANSACTION_BYTES_MAX, Transaction};
+use crate::resp::session::transaction::{TRANSACTION_BYTES_MAX, Transaction};
 use crate::resp::session::watches::{WATCHED_BYTES_MAX, Watches};
 use crate::resp::table::{CommandSpec, DATA, IN_JOB, NO_MULTI, SCRIPT};
 use crate::resp::wire::args::{Args, OwnedArgs};
@@ -29,10 +29,7 @@ pub(crate) fn multi(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     if call.session.transaction.is_some() {
         return Err(Refused::of("ERR MULTI calls can not be nested"));
     }
-    let checked = (!access::is_open(call.host)).then(|| {
-        let catalog = Arc::clone(call.host.catalog());
-        Box::new(Checked { catalog, choice: None })
-    });
+    let checked = (!access::is_open(call.host)).then(|| Arc::clone(call.host.catalog()));
     call.session.transaction = Some(Transaction {
         checked,
         ..Transaction::default()
@@ -114,6 +111,9 @@ pub(crate) fn queue(
             "ERR a transaction can't enter or leave a consistent bucket; choose the bucket before MULTI",
         ));
     }
+    if bucket.is_none() {
+        available::check(spec, args, session, host)?;
+    }
     // If EXEC will be refused whatever follows, nothing is kept.
     if let Some(transaction) = session
         .transaction
@@ -135,10 +135,8 @@ pub(crate) fn queue(
         let has_keys = spec.has(DATA) && (spec.keys.0 > 0 || torc_redis::are_movable(spec.name));
         transaction.needs_own_job |= !has_keys && !spec.has(IN_JOB);
         transaction.may_publish |= spec.has(SCRIPT) || spec.has(IN_JOB);
-        if let Some(checked) = &mut transaction.checked
-            && let Some(choice) = choice.filter(|choice| choice.check(catalog).is_ok())
-        {
-            checked.choice = Some(choice);
+        if let Some(choice) = choice.filter(|choice| choice.check(catalog).is_ok()) {
+            transaction.choice = Some(Box::new(choice));
         }
     }
     Ok(())
@@ -155,6 +153,11 @@ pub(crate) fn exec(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
             "EXECABORT Transaction discarded because of previous errors.",
         ));
     }
+    if watches.is_unsupported {
+        return Err(Refused::of(
+            "EXECABORT Transaction discarded because its WATCH was refused.",
+        ));
+    }
     let bucket = call.consistent_bucket();
     if watches.are_outside(bucket) {
         return Err(Refused::of(
@@ -169,7 +172,7 @@ pub(crate) fn exec(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     // Check the grants again. In an available bucket each command is also checked when it runs, so that is needed here
     // only if the buckets or databases have changed since MULTI.
     if let Some(checked) = &transaction.checked
-        && (bucket.is_some() || !Arc::ptr_eq(&checked.catalog, call.host.catalog()))
+        && (bucket.is_some() || !Arc::ptr_eq(checked, call.host.catalog()))
     {
         check_again(call, &transaction, bucket.is_some())?;
     }
@@ -198,7 +201,7 @@ fn check_again(call: &mut Call<'_>, transaction: &Transaction, is_job: bool) -> 
     Ok(())
 }
 
-fn aborted(why: &Refused) -> Refused {
+pub(crate) fn aborted(why: &Refused) -> Refused {
     Refused::of(format!("EXECABORT Transaction discarded because of: {}", why.0))
 }
 
@@ -212,10 +215,15 @@ pub(crate) fn discard(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
 
 /// `WATCH key …`
 pub(crate) fn watch(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
+    let bucket = call.consistent_bucket();
+    if bucket.is_none() {
+        call.session.watches.fail();
+        call.session.watches.is_unsupported = true;
+    }
     if call.session.transaction.is_some() {
         return Err(Refused::of("ERR WATCH inside MULTI is not allowed"));
     }
-    let Some(bucket) = call.consistent_bucket() else {
+    let Some(bucket) = bucket else {
         return Err(call.needs_agreement(call.spec.name));
     };
     let watches = &mut call.session.watches;

@@ -35,7 +35,11 @@ impl Connection {
             return self.admit_unauthenticated(args, bytes, host);
         }
         let is_open = matches!(rights, Rights::Open);
-        let spec = self.look_up(args)?;
+        let spec = self.look_up(args).inspect_err(|_| {
+            if args.is(0, "watch") {
+                self.session.watches.fail();
+            }
+        })?;
         let decided = if is_open {
             // This covers every command, and needs no bucket's name.
             allows(rights, Need::Admin)

@@ -215,7 +215,8 @@ impl Connection {
                 Some(Step::Queued(transaction)) => self.unpack(transaction, host),
                 Some(Step::Reply(reply)) => self.answer(|writer| writer.out.extend_from_slice(&reply)),
                 Some(Step::EndOfSkip) => self.end_skip(),
-                Some(Step::Wait | Step::EndOfTransaction) | None => {}
+                Some(Step::EndOfTransaction) => self.session.options.is_continued = false,
+                Some(Step::Wait) | None => {}
             }
         }
     }
@@ -267,10 +268,7 @@ impl Connection {
                 self.release(false, host);
             }
             CommandPlan::Replying(wanted) => self.set_replying(wanted),
-            CommandPlan::Transaction(transaction) => {
-                self.answer(|writer| writer.array(transaction.commands.len()));
-                self.backlog.begin_transaction(vec![Step::Queued(transaction)]);
-            }
+            CommandPlan::Transaction(transaction) => self.admit_transaction(transaction, host),
             CommandPlan::Job(run) => self.push_job(JobRun {
                 came_at: Some(host.now()),
                 since_us: host.time_us(),
@@ -375,6 +373,9 @@ impl Connection {
         let answer = std::mem::replace(&mut entry.answer, Answer::Silent);
         if let Answer::Job(run) = answer {
             return self.settle_job(*run, outcome, host);
+        }
+        if let Answer::Admitting(transaction) = answer {
+            return self.settle_admission(*transaction, &outcome, host);
         }
         if let Answer::Grouped(grouped) = answer {
             return self.settle_groups(grouped, outcome, host);

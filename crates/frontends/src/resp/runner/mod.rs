@@ -36,7 +36,7 @@ use crate::resp::wire::writer::{Protocol, Writer};
 const COMMAND_WORK_US: usize = 2;
 const REPLY_BYTES_PER_US: usize = 1 << 10;
 
-/// A node's runner of Redis transactions and scripts on the keys of merging buckets.
+/// A node's runner of Redis transactions and scripts on the keys of available buckets.
 pub struct RedisPrograms {
     interpreter: Option<Rc<dyn Interpreter>>,
     /// What handlers need of a connection. No client has this one.
@@ -153,10 +153,20 @@ impl Run<'_> {
             },
         };
         let mut next = match handler(&mut call) {
+            // A later command could otherwise replace values that the client has not seen.
+            Ok(CommandPlan::Key(_, Answer::String(..))) if self.key.has_siblings() => return Err(Cause::Siblings),
             // Only a view tells whether the head of a hash has any field left.
             Ok(CommandPlan::Key(_, Answer::String(part, _))) => {
                 let scope = call.scope().map_err(|_| Cause::NoSuchBucket)?;
                 Next::Ask(scope.view(args.bytes(1), Want::Head), Answer::ViewedString(part))
+            }
+            // In a bucket that keeps siblings, these commands would read the key's record.
+            Ok(CommandPlan::Key(Command::Get(_), answer)) => {
+                let scope = call.scope().map_err(|_| Cause::NoSuchBucket)?;
+                match answer {
+                    Answer::DeleteFound(_) => Next::Ask(scope.update(args.bytes(1), Update::Del), Answer::Integer),
+                    answer => Next::Ask(scope.view(args.bytes(1), Want::Head), answer),
+                }
             }
             Ok(CommandPlan::Key(command, answer)) => Next::Ask(command, answer),
             Ok(_) => Next::Done,
@@ -203,6 +213,8 @@ impl Run<'_> {
         self.check_in_script(&update)?;
         Ok(match self.key.update(&update) {
             Ok(reply) => Outcome::Updated(reply, answered),
+            // Redis would have run the command, so the others must not run without it.
+            Err(cause @ (Cause::ValueTooLarge { .. } | Cause::WrongMode(_))) => return Err(cause),
             Err(cause) => Outcome::Failed(Failure::refused(cause)),
         })
     }

@@ -1,8 +1,9 @@
 //! The commands that a connection has queued between MULTI and EXEC.
 
-use std::collections::LinkedList;
+use std::collections::{BTreeMap, LinkedList};
 use std::sync::Arc;
 
+use bytes::Bytes;
 use torc_core::access::Rights;
 use torc_core::base::id::BucketId;
 use torc_core::model::bucket::Catalog;
@@ -31,8 +32,13 @@ pub(crate) struct Transaction {
     pub needs_own_job: bool,
     /// True if it has a script or a PUBLISH.
     pub may_publish: bool,
+    /// The cluster's buckets and databases at the time of MULTI, against which the grants of the commands were checked.
     /// `None` at an unsecured node.
-    pub checked: Option<Box<Checked>>,
+    pub checked: Option<Arc<Catalog>>,
+    /// The bucket that the last queued SELECT or TORC.USE will choose.
+    pub choice: Option<Box<BucketChoice>>,
+    /// `None` until it has a command in an available bucket.
+    pub keys: Option<Box<QueuedKeys>>,
     /// The commands that `EXEC` has taken from `commands`, while it builds the job of a long transaction in slices.
     pub job: Option<Box<PartialJob>>,
 }
@@ -54,19 +60,29 @@ pub(crate) struct PartialJob {
     pub extra_ms: u32,
 }
 
-/// The state against which the grants of a transaction's commands were checked.
-#[derive(Debug)]
-pub(crate) struct Checked {
-    /// The cluster's buckets and databases at the time of MULTI.
-    pub catalog: Arc<Catalog>,
-    /// The bucket that the last queued SELECT or TORC.USE will choose.
-    pub choice: Option<BucketChoice>,
+/// What a transaction does to the keys of available buckets.
+#[derive(Debug, Default)]
+pub(crate) struct QueuedKeys {
+    pub first: Option<Bytes>,
+    /// True if a full bucket would refuse one of the commands.
+    pub adds: bool,
+    /// How many commands have divided the transaction so far.
+    pub divisions: usize,
+    /// By the hash of a bucket and a key: the divisions before the first read of its value.
+    pub reads: BTreeMap<u64, usize>,
+    /// True once the commands on several keys must run alone.
+    pub has_large_group: bool,
+}
+
+impl QueuedKeys {
+    /// The memory of an entry in `reads`.
+    pub(crate) const READ_BYTES: usize = 32;
 }
 
 impl Transaction {
     /// The bucket in which the next queued command will run, if that is not the connection's.
     pub(crate) fn choice(&self) -> Option<&BucketChoice> {
-        self.checked.as_ref()?.choice.as_ref()
+        self.choice.as_deref()
     }
 
     /// Takes the first command.
@@ -74,6 +90,12 @@ impl Transaction {
         let command = self.commands.pop_front()?;
         self.bytes -= command.weight();
         Some(command)
+    }
+
+    /// Puts a command back that was taken.
+    pub(crate) fn put_back(&mut self, command: OwnedArgs) {
+        self.bytes += command.weight();
+        self.commands.push_front(command);
     }
 
     /// Drops the queued commands, and makes EXEC fail.

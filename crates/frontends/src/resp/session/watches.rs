@@ -19,6 +19,8 @@ pub(crate) struct Watches {
     keys: BTreeMap<Bytes, u64>,
     bytes: usize,
     has_failed: bool,
+    /// True if a WATCH has failed because its bucket is available, so that no retry can succeed.
+    pub is_unsupported: bool,
 }
 
 impl Watches {

@@ -22,4 +22,5 @@ mod redis;
 mod statistics;
 mod torc;
 mod tracking;
+mod transactions;
 mod transfers;

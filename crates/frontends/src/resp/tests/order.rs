@@ -97,7 +97,7 @@ fn a_transaction_is_one_barrier_and_its_commands_answer_in_order() {
     );
     assert_eq!(client.world.waiting(), 1);
     client.settle_nth(0);
-    assert_eq!(client.world.waiting(), 2, "SET a 1 and SET b 2");
+    assert_eq!(client.world.waiting(), 1, "the groups of a and b");
     client.settle();
     let expected = "+OK|+OK|+QUEUED|+QUEUED|+QUEUED|+QUEUED|*4|+OK|+OK|$1|1|*2|$1|1|$1|2|+OK|$1|9|";
     assert_eq!(client.taken().replace("\r\n", "|"), expected);
@@ -117,11 +117,8 @@ fn a_transaction_is_one_barrier_and_its_commands_answer_in_order() {
          EXEC => *0
          MULTI => +OK
          WATCH a => -ERR WATCH inside MULTI is not allowed
-         INCR a => +QUEUED
          GET a => +QUEUED
-         EXEC => *2|-WRONGMODE 'incr' needs agreement; bucket 'redis' is available. Use the consistent bucket \
-             'strong': send SELECT 1. For counters and sets that stay available, create a bucket with \
-                 `--conflict merge`|$1|9",
+         EXEC => -EXECABORT Transaction discarded because its WATCH was refused.",
     );
 }
 

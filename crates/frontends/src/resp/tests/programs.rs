@@ -15,7 +15,7 @@ use crate::resp::tests::merging::merging;
 use crate::resp::tests::node::Client;
 
 /// EXEC's reply with `|` for each line's end, and how many requests it took.
-fn exec(client: &mut Client, lines: &str) -> (String, usize) {
+pub(super) fn exec(client: &mut Client, lines: &str) -> (String, usize) {
     client.ask(&format!("MULTI\r\n{}", lines.replace(", ", "\r\n")));
     client.world.answers_now = false;
     let before = client.world.submitted.len();
@@ -24,7 +24,7 @@ fn exec(client: &mut Client, lines: &str) -> (String, usize) {
 }
 
 /// Writes a hash of so many fields, each of so many bytes.
-fn fill(client: &mut Client, key: &str, fields: usize, bytes: usize) {
+pub(super) fn fill(client: &mut Client, key: &str, fields: usize, bytes: usize) {
     let value = "v".repeat(bytes);
     for field in 0..fields {
         assert_eq!(client.ask(&format!("HSET {key} f{field} {value}")), ":1\r\n");
@@ -47,12 +47,9 @@ fn the_commands_on_one_key_take_one_request() {
         // Whether a field is left after HDEL takes a read of all fields.
         ("HDEL h a, EXPIRE h 100", "*2|:1|:1|", 2),
         ("HGETALL h, DEL h, EXISTS h", "*3|*2|$1|b|$1|2|:1|:0|", 1),
-        // A command on several keys comes between two runs.
-        (
-            "INCR a, GET a, MGET a b, INCR a, GET a",
-            "*5|:2|$1|2|*2|$1|2|$1|1|:3|$1|3|",
-            3,
-        ),
+        // A command that no program can run comes between two runs.
+        ("INCR a, GET a, DBSIZE, INCR a, GET a", "*5|:2|$1|2|:4|:3|$1|3|", 3),
+        // The first request finds that the set is small.
         ("SADD s a, SCARD s", "*2|:1|:1|", 2),
         ("SCARD s, DEL s", "*2|:1|:1|", 1),
     ] {
@@ -76,10 +73,7 @@ fn replies_keep_their_types_in_resp3() {
 fn no_lock_begins_to_succeed() {
     let mut client = merging(None);
     let (reply, _) = exec(&mut client, "SET lock 1 NX, EXPIRE lock 9");
-    assert!(
-        reply.starts_with("*2|-WRONGMODE 'set nx'") && reply.ends_with("|:0|"),
-        "{reply}"
-    );
+    assert!(reply.starts_with("-EXECABORT"), "{reply}");
     assert!(client.ask("WATCH lock").starts_with("-WRONGMODE"));
     assert!(client.ask("EVAL x 2 a b").starts_with("-WRONGMODE"));
 }
@@ -145,9 +139,9 @@ fn a_group_does_not_run_without_its_grant() {
 }
 
 #[test]
-fn after_a_failure_without_effect_only_what_is_no_drain_runs_one_by_one() {
+fn the_commands_on_one_key_fail_together() {
     for (lines, certainty, replies) in [
-        ("SET k 1\r\nGET k", Certainty::NotApplied, "*2 +OK $1 1"),
+        ("SET k 1\r\nGET k", Certainty::NotApplied, "*2 -NOREPLICAS -NOREPLICAS"),
         ("SET k 1\r\nGET k", Certainty::Unknown, "*2 -UNKNOWN -UNKNOWN"),
         ("GET k\r\nDEL k", Certainty::NotApplied, "*2 -NOREPLICAS -NOREPLICAS"),
     ] {
@@ -170,6 +164,7 @@ fn line() -> impl Strategy<Value = String> {
         "(INCR|DECR|GET|DEL|GETDEL|EXISTS|TYPE|STRLEN|TTL|PERSIST|HGETALL|HLEN|SMEMBERS|SCARD) [kl]",
         "(SET|GETSET|APPEND) [kl] [1x]|EXPIRE [kl] (0|100)|SETEX [kl] 100 1|SET [kl] 1 (GET|KEEPTTL)",
         "(HSET|HINCRBY) [kl] [ab] 1|(HGET|HDEL|HEXISTS|SADD|SREM|SISMEMBER) [kl] [ab]|(HMGET|HDEL|SADD) [kl] a b",
+        "(MGET|DEL|EXISTS) [kl] [klm]|MSET [kl] 1 [klm] 2|PING",
     ]
 }
 
