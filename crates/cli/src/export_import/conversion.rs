@@ -1,28 +1,33 @@
 //! Converts the export of an `lww` or merging bucket for a consistent one. The first has a line for a key's *head*, and
-//! then one for each field or member. The second takes a whole key as one *piece*, or a large one as several.
+//! one for each field or member. The second takes a whole key as one *piece*, or a large one as several.
 
-use std::collections::VecDeque;
-use std::io::Read;
+use std::io::{self, Read};
 
 use bytes::Bytes;
 use torc_core::base::time::{Hlc, Wall};
-use torc_core::model::causality::{Lifetime, LwwRecord, Payload};
+use torc_core::model::causality::{Lifetime, LwwRecord, Payload, Record};
 use torc_frontends::http::percent_decode;
 use torc_redis::Piece;
 
-use super::lines::{Entry, Reader};
+use super::lines::{Content, Entry, Reader};
+use super::spool::{Replay, Spool};
 use crate::failure::Failure;
 
-/// Gives out a reader's entries, with pieces in place of the records that need converting.
+/// Gives out a reader's entries, with pieces in place of the records that need converting. Hashes and sets come last,
+/// since only the end of the export shows that they are whole.
 pub struct Conversion {
-    /// How many records it has converted.
+    /// How many records it has converted or spooled.
     pub records: u64,
     /// The present. It decides about the parts of a counter or a set that expire; the node decides about all else.
     wall: Wall,
-    /// The key of the latest record.
+    /// The lines of hashes and sets, while the export is read.
+    spool: Option<Spool>,
+    /// The same afterwards.
+    replay: Option<Replay>,
+    /// The key of the line that was replayed last.
     open: Option<OpenKey>,
-    ready: VecDeque<Entry>,
-    has_ended: bool,
+    /// How many lines were replayed since the last call of [`Self::take_folded`].
+    replayed: u64,
 }
 
 /// A key whose lines are being read. Whatever does not expire ends at [`Lifetime::NEVER`].
@@ -47,7 +52,6 @@ struct OpenKey {
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Kind {
-    String,
     Hash,
     Set,
 }
@@ -65,52 +69,90 @@ impl Conversion {
         Self {
             records: 0,
             wall: Wall(since_1970.as_millis() as u64),
+            spool: None,
+            replay: None,
             open: None,
-            ready: VecDeque::new(),
-            has_ended: false,
+            replayed: 0,
         }
     }
 
     /// As [`Reader::next`].
     pub fn next(&mut self, reader: &mut Reader<impl Read>) -> Result<Option<Entry>, Failure> {
-        while self.ready.is_empty() && !self.has_ended {
-            let mut entry = reader.next()?;
-            self.has_ended = entry.is_none();
-            if let Some(entry) = &mut entry
-                && let Some(record) = entry.to_convert.take()
-            {
-                self.on_record(entry, &record);
-            } else {
-                self.close_key();
-                self.ready.extend(entry);
+        if self.replay.is_none() {
+            while let Some(entry) = reader.next()? {
+                if let Some(entry) = self.on_read(entry).map_err(spool_failure)? {
+                    return Ok(Some(entry));
+                }
+            }
+            self.replay = self
+                .spool
+                .take()
+                .map(Spool::replay)
+                .transpose()
+                .map_err(spool_failure)?;
+        }
+        self.next_piece().map_err(spool_failure)
+    }
+
+    /// How many lines beyond one the last entry stands for.
+    pub fn take_folded(&mut self) -> u64 {
+        std::mem::take(&mut self.replayed).saturating_sub(1)
+    }
+
+    /// Returns what to send for this line now.
+    fn on_read(&mut self, entry: Entry) -> io::Result<Option<Entry>> {
+        let Some(record) = &entry.to_convert else {
+            return Ok(Some(entry));
+        };
+        self.records += 1;
+        if entry.sort.is_empty()
+            && let Some(string) = OpenKey::new(&entry, record).on_head(record, self.wall)
+        {
+            return Ok(Some(string));
+        }
+        let spool = match &mut self.spool {
+            Some(spool) => spool,
+            none => none.insert(Spool::new()?),
+        };
+        spool.push(&entry).map(|()| None)
+    }
+
+    /// The next piece of a hash or a set.
+    fn next_piece(&mut self) -> io::Result<Option<Entry>> {
+        let Some(replay) = &mut self.replay else {
+            return Ok(None);
+        };
+        while let Some(entry) = replay.next()? {
+            self.replayed += 1;
+            let Some(Content::Record(Record::Lww(record))) = Content::decode(&entry.record, false) else {
+                return Err(io::ErrorKind::InvalidData.into());
+            };
+            let closed = self.open.take_if(|open| open.key != entry.key);
+            let is_first = self.open.is_none();
+            let open = self.open.get_or_insert_with(|| OpenKey::new(&entry, &record));
+            // The reader has checked that a sort key is empty, or a prefix and a field's name.
+            let sort = percent_decode(&entry.sort).unwrap_or_default();
+            let full = match sort.is_empty() {
+                true if is_first => open.on_head(&record, self.wall),
+                true => None,
+                false => open.on_element(sort.slice(1..), &record, self.wall),
+            };
+            // A key's first line fills no piece, so at most one of the two is there.
+            if let Some(piece) = closed.and_then(OpenKey::last_piece).or(full) {
+                return Ok(Some(piece));
             }
         }
-        Ok(self.ready.pop_front())
+        Ok(self.open.take().and_then(OpenKey::last_piece))
     }
+}
 
-    fn on_record(&mut self, entry: &Entry, record: &LwwRecord) {
-        self.records += 1;
-        if self.open.as_ref().is_some_and(|open| open.key != entry.key) {
-            self.close_key();
-        }
-        let is_first = self.open.is_none();
-        let open = self.open.get_or_insert_with(|| OpenKey::new(entry, record));
-        // The reader has checked that a sort key is empty, or a prefix and a field's name.
-        let sort = percent_decode(&entry.sort).unwrap_or_default();
-        if !sort.is_empty() {
-            self.ready.extend(open.on_element(sort.slice(1..), record, self.wall));
-        } else if is_first {
-            self.ready.extend(open.on_head(record, self.wall));
-        }
-    }
-
-    fn close_key(&mut self) {
-        if let Some(mut open) = self.open.take()
-            && !open.elements.is_empty()
-        {
-            self.ready.push_back(open.take_piece(true));
-        }
-    }
+fn spool_failure(error: io::Error) -> Failure {
+    let folder = std::env::temp_dir();
+    let text = format!(
+        "cannot gather hashes and sets in {}: {error}; set TMPDIR to a folder with room for the export",
+        folder.display()
+    );
+    Failure::local("unwritable", text)
 }
 
 impl OpenKey {
@@ -134,7 +176,6 @@ impl OpenKey {
         self.head_ends_at = shown.lifetime().ends_at;
         match &shown.payload {
             Payload::Value(value) => {
-                self.kind = Some(Kind::String);
                 self.ends_at = self.head_ends_at;
                 return Some(self.entry_of(Piece::of_string(value.content_type.clone(), value.data.clone())));
             }
@@ -155,12 +196,9 @@ impl OpenKey {
         };
         let key_ends_at = record.key_ends_at(self.head_ends_at);
         let ends_at = shown.lifetime().ends_at.min(key_ends_at);
-        match *self.kind.get_or_insert(own_kind) {
-            // A string hides the fields under it.
-            Kind::String => return None,
-            // In a consistent bucket a member has no expiry of its own.
-            Kind::Set if ends_at <= wall => return None,
-            Kind::Set | Kind::Hash => {}
+        // In a consistent bucket a member has no expiry of its own.
+        if *self.kind.get_or_insert(own_kind) == Kind::Set && ends_at <= wall {
+            return None;
         }
         self.ends_at = self.ends_at.max(key_ends_at);
         let bytes = name.len() + value.len();
@@ -168,6 +206,10 @@ impl OpenKey {
         self.elements.push(Element { name, value, ends_at });
         self.bytes += bytes;
         full
+    }
+
+    fn last_piece(mut self) -> Option<Entry> {
+        (!self.elements.is_empty()).then(|| self.take_piece(true))
     }
 
     fn take_piece(&mut self, is_last: bool) -> Entry {

@@ -214,6 +214,9 @@ impl Import {
         let mut existing = None;
         let mut conversion = Conversion::new();
         while let Some(entry) = conversion.next(&mut reader).map_err(|flaw| self.broken_off(flaw))? {
+            if let folded @ 1.. = conversion.take_folded() {
+                self.progress.add(0, folded);
+            }
             pieces.note(&entry.key, entry.piece.as_ref().is_none_or(|piece| piece.is_last));
             if self.unfinished.len() + pieces.abandoned() > UNFINISHED_MAX {
                 let why = format!(

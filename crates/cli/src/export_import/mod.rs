@@ -10,4 +10,5 @@ mod pieces;
 mod proof;
 mod settings;
 mod sources;
+mod spool;
 mod tables;

@@ -11,7 +11,6 @@ use torc_core::model::bucket::{Bucket, TABLES_BUCKET};
 use torc_frontends::http::api::UpgradeState;
 use torc_host::escaping::shell_word;
 
-use super::conversion::Conversion;
 use super::export::{INCOMPLETE, file_of};
 use super::lines::{Reader, not_whole, takes};
 use super::proof::Sum;
@@ -37,7 +36,7 @@ pub struct Source {
     pub bucket: String,
     /// What errors call it.
     pub origin: String,
-    /// How many records it gives the bucket; `None` for a pipe, which is checked only as it is imported.
+    /// How many records it has; `None` for a pipe, which is checked only as it is imported.
     pub records: Option<u64>,
     bucket_kind: String,
     file: File,
@@ -150,11 +149,8 @@ impl Source {
         let failed = |error| unreadable(&self.origin, &error);
         let start = (&self.file).stream_position().map_err(failed)?;
         let mut reader = self.reader(doubts);
-        let mut conversion = Conversion::new();
-        let mut records = 0;
-        while conversion.next(&mut reader)?.is_some() {
-            records += 1;
-        }
+        while reader.next()?.is_some() {}
+        let records = reader.verifier.sum.records;
         let has_proof = reader.verifier.has_proof;
         self.judge(reader, doubts)?;
         (&self.file).seek(io::SeekFrom::Start(start)).map_err(failed)?;

@@ -189,6 +189,13 @@ fn consistent_buckets_take_every_type_with_its_expiry() {
         }
     }
     assert_eq!(client_of(&cluster, "strong").call("INCR count"), Reply::Integer(43));
+
+    // An export writes its pages in any order, so a key's head may follow its fields.
+    let export = done(&torc(&cluster, &["export", "redis"]));
+    let reversed = Vec::from_iter(export.lines().rev()).join("\n");
+    client_of(&cluster, "whole").insist(&[b"FLUSHDB"]);
+    done(&import(&cluster, &["whole", "--partial"], &reversed));
+    assert_same(&contents(&cluster, "whole"), &cluster, "redis");
 }
 
 #[test]
