@@ -18,6 +18,7 @@ use crate::model::key::RecordKey;
 use crate::model::keyspace::field_value;
 use crate::model::storage::{Kept, ScanPage};
 use crate::model::summary::Summary;
+use crate::site::field_clocks::FieldClocks;
 
 /// When so many keys are counted, the smaller half is forgotten. A count takes about 500 bytes.
 const COUNTS_MAX: usize = 4_096;
@@ -174,6 +175,13 @@ pub(crate) struct FieldCount {
 }
 
 impl FieldCount {
+    /// True if the scan is over, or has no more to find: the head hides every clock up to `highest_field`.
+    pub(crate) fn is_known(&self, highest_field: Hlc) -> bool {
+        let head = self.sum.head.as_deref().and_then(Record::as_lww);
+        let hides_all = |head: &LwwRecord| head.fields_dead_up_to() >= highest_field && self.sum.shown == 0;
+        self.page.is_none() || head.is_some_and(hides_all)
+    }
+
     /// Adds the page that was asked for. False if the key can't be counted.
     pub(crate) fn add_page(&mut self, page: ScanPage) -> bool {
         let Some(asked) = self.page.take() else { return false };
@@ -206,13 +214,22 @@ impl FieldCount {
     }
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct FieldCounts {
     /// By bucket and placement hash. Of two keys with one hash, only the later has a count.
     keys: FastMap<(BucketId, u64), FieldCount>,
+    pub clocks: FieldClocks,
 }
 
 impl FieldCounts {
+    /// `started_at` is the node's clock at its start.
+    pub(crate) fn new(started_at: Hlc) -> Self {
+        Self {
+            keys: FastMap::default(),
+            clocks: FieldClocks::new(started_at),
+        }
+    }
+
     pub(crate) fn find(&mut self, head: &RecordKey) -> Option<&mut FieldCount> {
         self.keys.get_mut(&slot_of(head)).filter(|count| count.name == *head)
     }
@@ -250,6 +267,13 @@ impl FieldCounts {
         new: Option<&Arc<Record>>,
         commit: CommitId,
     ) {
+        if key.is_field()
+            && let Some(field) = new
+                .and_then(|record| record.as_lww())
+                .filter(|field| field.has_content())
+        {
+            self.clocks.on_write(key.hash64(), field.highest());
+        }
         if self.keys.is_empty() {
             return;
         }

@@ -21,6 +21,7 @@ pub(crate) mod damage;
 pub(crate) mod deaths;
 pub(crate) mod event;
 pub mod failed_folds;
+pub(crate) mod field_clocks;
 pub(crate) mod field_counts;
 pub(crate) mod forwards;
 pub(crate) mod handovers;
@@ -57,7 +58,7 @@ use smallvec::SmallVec;
 use crate::base::deadlines::Deadlines;
 use crate::base::id::{ActorEpoch, ActorId, BucketId, CLUSTER_GROUP, NodeId, OpId, PartitionId, Place, Token};
 use crate::base::random::Random;
-use crate::base::time::{HlcClock, Now, Time};
+use crate::base::time::{Hlc, HlcClock, Now, Time};
 use crate::cluster::ring::{Ring, placement_hash};
 use crate::cluster::routing::Routing;
 use crate::model::bucket::{Bucket, Catalog, StorageClass};
@@ -243,6 +244,7 @@ pub struct Site {
 impl Site {
     #[must_use]
     pub fn new(id: NodeId, ring: Arc<Ring>, clock: HlcClock, seed: u64, now: Now) -> Self {
+        let started_at = clock.reported().max(Hlc::at(now.wall));
         let mut random = Random::new(seed);
         let stamper = Stamper::new(id, ActorEpoch(random.next_u64()));
         let circuits = Circuits::new(std::iter::empty(), now.time);
@@ -281,7 +283,7 @@ impl Site {
             lateness: Lateness::default(),
             step_aside: StepAside::default(),
             bookmarks: Bookmarks::default(),
-            field_counts: FieldCounts::default(),
+            field_counts: FieldCounts::new(started_at),
             census: census::Census::default(),
             damage: Damage::default(),
             corrupt: Vec::new(),

@@ -121,14 +121,14 @@ const SCANNED_MAX: usize = 12_000;
 
 #[test]
 #[ignore = "takes seconds: cargo xtask ci tests"]
-fn the_new_field_of_a_deleted_key_is_found_at_once() {
+fn a_deleted_key_is_used_and_deleted_again_without_a_read_of_all_its_old_fields() {
     for (mut cluster, conflict) in large_keys(|_| vec![Update::Del]) {
         update(&mut cluster, add(conflict, 20_000..20_001));
-        let (exists, scanned) = exists(&mut cluster);
-        assert!(
-            exists && scanned < 300,
-            "{conflict:?}: {exists} after {scanned} records"
-        );
+        let (is_there, scanned) = exists(&mut cluster);
+        assert!(is_there && scanned < 300, "{conflict:?}: {scanned} records");
+        update(&mut cluster, Update::Del);
+        let (is_there, scanned) = exists(&mut cluster);
+        assert!(!is_there && scanned < SCANNED_MAX, "{conflict:?}: {scanned} records");
     }
 }
 

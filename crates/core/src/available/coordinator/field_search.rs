@@ -17,7 +17,7 @@ use crate::model::summary::Detail;
 use crate::site::Site;
 
 /// A search asks for the counts each time that it has read so many pages.
-pub(super) const PAGES_PER_COUNT: u32 = 8;
+pub(super) const PAGES_PER_COUNT: u32 = 4;
 
 /// A search that waits for the counts.
 #[derive(Debug)]

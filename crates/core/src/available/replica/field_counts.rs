@@ -78,9 +78,10 @@ impl LocalReplica {
                 job.add(head.clone(), sum.head.clone());
             }
         };
+        let highest_field = site.field_counts.clocks.highest(head.hash64());
         let count = site.field_counts.find(&head);
         if let Some(count) = count.filter(|count| count.sum.partition_cleared_at == cleared_at) {
-            if count.page.is_none() {
+            if count.is_known(highest_field) {
                 answer_with(&count.sum, job);
                 let commit = if active(Mutant::FieldCountUndurable) {
                     0
