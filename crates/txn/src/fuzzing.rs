@@ -129,6 +129,7 @@ fn samples(held: LockHandle) -> Vec<Request> {
         Request::Shared { held, from: names::STAMP, bytes: 100 },
         Request::LockInQueue { wanted, reads: Reads::default(), position, queues: true },
         Request::Leave(Rank::default()),
+        Request::Follow { after: 7, revision_min: 9 },
     ];
     all
 }

@@ -28,6 +28,8 @@ planted_bugs! {
     WatchRepeatsEntries: Run("consistent"),
     /// A backup has only its pages, without the feed of the time that they took.
     BackupEndsAtFirstMark: Run("consistent"),
+    /// Watchers can read what only a backup has kept in the feed.
+    BackupOpensHistory: Scenario("watches::a_backup_lets_watchers_read_no_more_than_before"),
     /// A restore's batch is written again after later ones.
     LateLoadApplies: Run("consistent"),
     /// The front of a long string enters the leader's record table as the whole record.

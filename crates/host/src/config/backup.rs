@@ -52,7 +52,7 @@ impl Default for BackupConfig {
 }
 
 impl Config {
-    /// How long a bucket goes on writing its feed (its log of changes) after a watch or a backup has asked for it, in
+    /// How long a bucket goes on writing its feed (its log of changes) after a backup has asked for it, in
     /// milliseconds. It outlasts one missed backup.
     pub fn feed_ms(&self) -> u64 {
         self.feed_seconds.max(2 * self.backup.every_hours * 3_600) * 1_000

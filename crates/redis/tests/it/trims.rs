@@ -257,7 +257,7 @@ fn answer(memory: &mut Memory, job: &Job) -> Replies {
 #[test]
 fn nobody_who_watches_the_key_hears_of_the_sweep() {
     let mut memory = sorted_set(3_000);
-    let mark = answer(&mut memory, &Call::Mark { kept_ms: 60_000 }.job());
+    let mark = answer(&mut memory, &Call::Watch { kept_ms: 60_000 }.job());
     let mut watcher = Watcher::after(BackupPoint::of(&mark).unwrap().revision);
     ask(&mut memory, "ZREMRANGEBYRANK k 0 1999");
     let head_of = |memory: &Memory| {

@@ -18,8 +18,8 @@ const STRONG: BucketId = BucketId(1);
 /// It is dropped when all disks are full, and its reader is told.
 pub(crate) fn disks_fill_in_turn_and_then_together(seed: u64) {
     let mut fixture = Fixture::with_bucket(seed, 3, Bucket::consistent(STRONG, "strong"));
-    let mark =
-        BackupPoint::of(&call(&mut fixture, 0, feed::Call::Mark { kept_ms: 3_600_000 }.job())).expect("the feed is on");
+    let mark = BackupPoint::of(&call(&mut fixture, 0, feed::Call::Watch { kept_ms: 3_600_000 }.job()))
+        .expect("the feed is on");
     call(&mut fixture, 0, Job::of(&[b"INCR".as_slice(), b"n"]));
     let commits = |fixture: &mut Fixture, host| {
         let mut watcher = Watcher::after(mark.revision);
@@ -76,7 +76,7 @@ fn report_free_bytes(fixture: &mut Fixture, free_bytes: u64) {
 }
 
 #[track_caller]
-fn call(fixture: &mut Fixture, host: usize, job: Job) -> Replies {
+pub(super) fn call(fixture: &mut Fixture, host: usize, job: Job) -> Replies {
     let call = Call {
         bucket: STRONG,
         job,

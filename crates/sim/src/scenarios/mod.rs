@@ -54,6 +54,7 @@ mod tables;
 mod tombstones;
 mod trims;
 mod upgrade_hold;
+mod watches;
 
 use std::panic::catch_unwind;
 use std::sync::Mutex;
@@ -305,6 +306,7 @@ const SCENARIOS: &[(&str, Scenario)] = named![
     upgrade_hold::a_hold_races_with_the_last_restart,
     upgrade_hold::all_nodes_go_back_and_are_upgraded_again,
     upgrade_hold::the_last_old_node_is_removed_right_after_a_hold,
+    watches::a_backup_lets_watchers_read_no_more_than_before,
 ];
 
 /// The scenario that is named `module::function`.

@@ -19,6 +19,7 @@ use crate::model::context::JobContext;
 use crate::model::feed::calls::{BackupPoint, Call, Opening, Refusal, encode_page};
 use crate::model::feed::entries::{continued, writes_in};
 use crate::model::feed::records::{Position, Record, Records};
+use crate::model::feed::window::Consumer;
 use crate::model::job::{Job, Replies};
 use crate::model::limits::NUMBER_MAX;
 use crate::model::names::{self, Name, Owner};
@@ -49,6 +50,7 @@ impl CoordinatorTask {
             while !link.is_cancelled() {
                 let attempt = match Call::of(&job) {
                     Some(Call::Mark { kept_ms }) => mark(&mut coordinator, kept_ms).await,
+                    Some(Call::Watch { kept_ms }) => watch(&mut coordinator, kept_ms).await,
                     Some(Call::Open { kept_ms }) => open(&mut coordinator, kept_ms).await,
                     Some(Call::Rewind(revision)) => match checkpoints::rewind(&link, revision).await {
                         Ok(checkpoint) => encoded(|out| checkpoint.encode(out)),
@@ -58,7 +60,8 @@ impl CoordinatorTask {
                         _ = checkpoints::make_if_permitted(&link).await;
                         Ok(Some(Vec::new()))
                     }
-                    Some(Call::Read(from)) => read(&link, from, waits_until_ms).await,
+                    Some(Call::Read(from)) => read(&link, Consumer::Backup, from, waits_until_ms).await,
+                    Some(Call::Follow(from)) => read(&link, Consumer::Watcher, from, waits_until_ms).await,
                     Some(Call::Page(from)) => page(&link, from).await,
                     Some(Call::Load { stage, writes }) => load(&link, stage, &writes).await,
                     Some(Call::Finish { stage, mark, revision }) => finish(&link, stage, &mark, revision).await,
@@ -101,6 +104,14 @@ async fn open(coordinator: &mut Coordinator, kept_ms: u64) -> Attempt {
         locks.map(|locks| Opening::at(locks.root(0).revision))
     };
     opening.map_or_else(after_failure, |opening| encoded(|out| opening.encode(out)))
+}
+
+/// Serves a watcher that began before the bucket was split.
+async fn watch(coordinator: &mut Coordinator, kept_ms: u64) -> Attempt {
+    match open(coordinator, kept_ms).await? {
+        Some(_) => mark(coordinator, 0).await,
+        None => Ok(None),
+    }
 }
 
 /// Commits an empty transaction over all slots, which turns the feed on or renews it.
@@ -152,9 +163,9 @@ struct Tails {
     records: Vec<Record>,
 }
 
-async fn read(link: &Link, from: Position, waits_until_ms: u64) -> Attempt {
+async fn read(link: &Link, consumer: Consumer, from: Position, waits_until_ms: u64) -> Attempt {
     let after = from.revision.checked_sub(1).ok_or(Refusal::TooOld { floor: 0 })?;
-    let Some(mut all) = tails(link, after, 0).await? else {
+    let Some(mut all) = tails(link, consumer, after, 0).await? else {
         return Ok(None);
     };
     if all.revision < after {
@@ -162,10 +173,7 @@ async fn read(link: &Link, from: Position, waits_until_ms: u64) -> Attempt {
     }
     let wait_ms = waits_until_ms.saturating_sub(link.now_ms());
     if all.revision == after && wait_ms > 0 {
-        let request = Request::Tail {
-            after,
-            revision_min: after,
-        };
+        let request = tail_request(link, consumer, after, after);
         let calls = Vec::from_iter(
             link.map()
                 .ranges()
@@ -173,11 +181,12 @@ async fn read(link: &Link, from: Position, waits_until_ms: u64) -> Attempt {
         );
         link.any(&calls).await;
         link.sleep((GATHER_MS * calls.len() as u64).min(GATHER_MS_MAX)).await;
-        return Box::pin(read(link, from, if link.is_cancelled() { 0 } else { link.now_ms() })).await;
+        let waits_until_ms = if link.is_cancelled() { 0 } else { link.now_ms() };
+        return Box::pin(read(link, consumer, from, waits_until_ms)).await;
     }
     let target = all.revision;
     if all.closed < target {
-        let Some(raised) = tails(link, after, target).await? else {
+        let Some(raised) = tails(link, consumer, after, target).await? else {
             return Ok(None);
         };
         all = raised;
@@ -195,13 +204,17 @@ async fn read(link: &Link, from: Position, waits_until_ms: u64) -> Attempt {
     encoded(|out| records.encode(out))
 }
 
-async fn tails(link: &Link, after: u64, revision_min: u64) -> Result<Option<Tails>, Refusal> {
+fn tail_request(link: &Link, consumer: Consumer, after: u64, revision_min: u64) -> Request {
+    match consumer {
+        Consumer::Watcher if link.state().context.has_release_0_6 => Request::Follow { after, revision_min },
+        Consumer::Watcher | Consumer::Backup => Request::Tail { after, revision_min },
+    }
+}
+
+async fn tails(link: &Link, consumer: Consumer, after: u64, revision_min: u64) -> Result<Option<Tails>, Refusal> {
     let groups = Vec::from_iter(link.map().ranges());
-    let replies = link.call_all(
-        groups
-            .iter()
-            .map(|(group, _)| (*group, Request::Tail { after, revision_min })),
-    );
+    let request = tail_request(link, consumer, after, revision_min);
+    let replies = link.call_all(groups.iter().map(|(group, _)| (*group, request.clone())));
     let mut all = Tails {
         revision: 0,
         closed: u64::MAX,

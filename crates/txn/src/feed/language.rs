@@ -10,6 +10,7 @@ use crate::model::error::{Error, Result};
 use crate::model::feed::calls::{BackupPoint, Call, Refusal, encode_page};
 use crate::model::feed::entries::writes_in;
 use crate::model::feed::records::{FEED_SIGNAL, PAGE_BYTES, Position, Topic};
+use crate::model::feed::window::{Consumer, WatchWindow};
 use crate::model::job::{FEED_LANGUAGE, Job, LanguageId};
 use crate::model::limits::PAGE_RECORDS_MAX;
 use crate::model::names::{self, Name};
@@ -37,8 +38,10 @@ impl Language for FeedLanguage {
         let done = match Call::of(job).ok_or(Error::Malformed)? {
             // The caller's node has yet to hear that the bucket is split. Once it has, it retries and asks each group.
             _ if tx.is_split() => Err(Refusal::Unreadable),
-            Call::Mark { kept_ms } => mark(&tx, kept_ms).await.map(|mark| mark.encode(&mut reply)),
-            Call::Read(from) => read(&tx, from, &mut reply).await,
+            Call::Mark { kept_ms } => mark(&tx, Consumer::Backup, kept_ms, &mut reply).await,
+            Call::Watch { kept_ms } => mark(&tx, Consumer::Watcher, kept_ms, &mut reply).await,
+            Call::Read(from) => read(&tx, Consumer::Backup, from, &mut reply).await,
+            Call::Follow(from) => read(&tx, Consumer::Watcher, from, &mut reply).await,
             Call::Page(from) => {
                 encode_page(&page(&tx, from).await, &mut reply);
                 Ok(())
@@ -61,33 +64,40 @@ impl Language for FeedLanguage {
     }
 }
 
-async fn mark(tx: &Tx, kept_ms: u64) -> std::result::Result<BackupPoint, Refusal> {
+async fn mark(tx: &Tx, consumer: Consumer, kept_ms: u64, reply: &mut Vec<u8>) -> std::result::Result<(), Refusal> {
     let context = tx.context();
-    tx.keep_feed(kept_ms, tx.last_revision()).await?;
+    tx.keep_feed(consumer, kept_ms, tx.last_revision()).await?;
     let time_ms = tx.state().running_ms();
     let root = &mut tx.state().root;
     let is_dated = context.may_split && root.feed.is_on();
-    Ok(BackupPoint {
+    let wall_ms = if is_dated {
+        root.feed.date(&context)
+    } else {
+        context.wall_ms
+    };
+    // A restore takes nothing of the feed's state, so the window is no reason for a backup to have a newer form.
+    let mut saved = *root;
+    saved.feed.window = WatchWindow::default();
+    let point = BackupPoint {
         revision: root.revision,
         time_ms,
-        wall_ms: if is_dated {
-            root.feed.date(&context)
-        } else {
-            context.wall_ms
-        },
-        root: root.encode(),
-    })
+        wall_ms,
+        root: saved.encode(),
+    };
+    point.encode(reply);
+    Ok(())
 }
 
-async fn read(tx: &Tx, from: Position, reply: &mut Vec<u8>) -> std::result::Result<(), Refusal> {
+async fn read(tx: &Tx, consumer: Consumer, from: Position, reply: &mut Vec<u8>) -> std::result::Result<(), Refusal> {
     let last = tx.last_revision();
-    let floor = tx.feed_floor().await?.ok_or(Refusal::TooOld { floor: last })?;
+    let floor = tx.floor_for(consumer).await?.ok_or(Refusal::TooOld { floor: last })?;
     if from.revision <= floor {
         return Err(Refusal::TooOld { floor });
     } else if from > Position::after(last) {
         return Err(Refusal::TooNew { last });
     }
     let records = tx.records(Topic::BUCKET, from, PAGE_RECORDS_MAX).await?;
+    tx.check_age(consumer, &records.records)?;
     if records.is_last && records.records.is_empty() {
         tx.state().write_set.signals.waits.push(FEED_SIGNAL);
     }

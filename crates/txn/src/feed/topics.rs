@@ -5,7 +5,9 @@
 use bytes::Bytes;
 
 use crate::model::error::{Error, Result};
+use crate::model::feed::calls::Refusal;
 use crate::model::feed::records::{PAGE_BYTES, Position, Record, Records, Topic, TopicState, header};
+use crate::model::feed::window::Consumer;
 use crate::model::limits::PAGE_RECORDS_MAX;
 use crate::model::names::{self, Name};
 use crate::mutants::{Mutant, active};
@@ -31,20 +33,63 @@ impl Tx {
     }
 
     /// Turns the bucket's topic on after this revision, or renews it. See [`Call::Mark`](crate::feed::Call::Mark).
-    pub(crate) async fn keep_feed(&self, kept_ms: u64, revision: u64) -> Result<()> {
+    pub(crate) async fn keep_feed(&self, consumer: Consumer, kept_ms: u64, revision: u64) -> Result<()> {
         if kept_ms == 0 {
             return Ok(());
         } else if !self.state().root.feed.is_on() {
             self.open_topic(Topic::BUCKET, revision).await?;
         }
-        // A reader that asks for a short retention must not shorten another reader's.
-        let until_ms = self.state().running_ms().saturating_add(kept_ms);
+        let may_have_window = self.context().has_release_0_6 && !active(Mutant::BackupOpensHistory);
+        let now_ms = self.state().running_ms();
+        let until_ms = now_ms.saturating_add(kept_ms);
         let feed = &mut self.state().root.feed;
+        let window = &mut feed.window;
+        let mut retention_ms = kept_ms;
+        match consumer {
+            Consumer::Backup if window.exists() => window.backups_until_ms = window.backups_until_ms.max(until_ms),
+            // Watchers keep what they could read so far.
+            Consumer::Backup if may_have_window => {
+                window.kept_ms = feed.kept_ms;
+                window.until_ms = feed.until_ms;
+                window.backups_until_ms = until_ms;
+            }
+            Consumer::Watcher if window.exists() => {
+                window.renew(kept_ms, revision, now_ms);
+                if now_ms <= window.backups_until_ms {
+                    retention_ms = kept_ms.max(feed.kept_ms);
+                }
+            }
+            Consumer::Backup | Consumer::Watcher => {}
+        }
+        // A reader that asks for a short retention must not shorten another reader's.
         if until_ms >= feed.until_ms {
-            feed.kept_ms = kept_ms;
+            feed.kept_ms = retention_ms;
             feed.until_ms = until_ms;
         }
         Ok(())
+    }
+
+    /// The consumer may read the bucket's topic after this revision; `None` while it may read nothing.
+    pub(crate) async fn floor_for(&self, consumer: Consumer) -> Result<Option<u64>> {
+        let floor = self.feed_floor().await?;
+        let window = self.state().root.feed.window;
+        let own_floor = match consumer {
+            Consumer::Watcher => window.floor_at(self.state().running_ms()),
+            Consumer::Backup => Some(0),
+        };
+        Ok(floor.zip(own_floor).map(|(floor, own_floor)| floor.max(own_floor)))
+    }
+
+    /// Refuses records of the bucket's topic that are older than the consumer may read.
+    pub(crate) fn check_age(&self, consumer: Consumer, records: &[Record]) -> std::result::Result<(), Refusal> {
+        let window = self.state().root.feed.window;
+        let now_ms = self.state().running_ms();
+        match records.iter().rfind(|record| window.has_passed(record.time_ms, now_ms)) {
+            Some(old) if consumer == Consumer::Watcher => Err(Refusal::TooOld {
+                floor: old.position.revision,
+            }),
+            Some(_) | None => Ok(()),
+        }
     }
 
     /// The bucket's topic has all changes after this revision; `None` while it is off.

@@ -8,6 +8,7 @@
 
 use crate::model::error::Result;
 use crate::model::feed::records::{Position, Record, TOPIC_KEPT_MS, Topic, TopicState, header};
+use crate::model::feed::window::WatchWindow;
 use crate::model::limits::PAGE_RECORDS_MAX;
 use crate::model::names::{self, Name};
 use crate::model::page::Range;
@@ -75,6 +76,7 @@ async fn trim_topic(tx: &Tx, topic: Topic, stored: Option<TopicState>) -> SweepR
         root.revision += 1;
         root.feed.kept_ms = 0;
         root.feed.until_ms = 0;
+        root.feed.window = WatchWindow::default();
         state.floor = root.revision;
         state.closed_ms = Some(now_ms);
     }

@@ -61,7 +61,7 @@ impl Watcher {
     }
 
     pub fn job(&self) -> Job {
-        Call::Read(self.next).job()
+        Call::Follow(self.next).job()
     }
 
     /// The next commits that have changed keys.

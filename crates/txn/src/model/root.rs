@@ -6,10 +6,11 @@ use twox_hash::XxHash3_64;
 
 use crate::model::codec::{Reader, put_number};
 use crate::model::context::JobContext;
+use crate::model::feed::window::WatchWindow;
 use crate::model::names;
 use crate::model::slots::{SLOTS, slot_of};
 
-const VERSION: u8 = 5;
+const VERSION: u8 = 6;
 /// Each flush begins a new *generation*, a prefix of the keys' records. This many are used in rotation. The expiry
 /// sweep empties one before it is used again.
 pub(crate) const GENERATIONS: u64 = 0xfe00;
@@ -57,6 +58,8 @@ pub(crate) struct Feed {
     /// In a bucket that is split, or may be: no later record has an earlier wall-clock time. It is stored in version 3,
     /// after `restored`.
     pub wall_ms: u64,
+    /// It is stored in version 6, after the calendar's shift.
+    pub window: WatchWindow,
 }
 
 /// For how long the bucket has been down. The group's time less this is its *running time*, by which feeds age.
@@ -158,6 +161,7 @@ impl Root {
         let feed = self.feed;
         let restored = self.restored;
         let version = match self.calendar_shift_ms {
+            _ if feed.window.exists() => 6,
             _ if self.outages != Outages::default() => 5,
             Some(_) => 4,
             None => 1 + u8::from((feed, restored) != Default::default()) + u8::from(feed.wall_ms > 0),
@@ -178,6 +182,10 @@ impl Root {
             put(&[self.outages.own_ms, self.outages.shift_ms, has_calendar.into()]);
         }
         put(self.calendar_shift_ms.as_slice());
+        if version > 5 {
+            let window = feed.window;
+            put(&[window.floor, window.kept_ms, window.until_ms, window.backups_until_ms]);
+        }
         if self.expiry_held_until_ms > 0 || self.bytes.is_some() {
             put(&[self.expiry_held_until_ms]);
         }
@@ -203,7 +211,7 @@ impl Root {
                 topics: reader.counter()?,
                 kept_ms: reader.number()?,
                 until_ms: reader.number()?,
-                wall_ms: 0,
+                ..Feed::default()
             };
             root.restored = Restored {
                 stage: reader.number()?,
@@ -222,6 +230,14 @@ impl Root {
         }
         if version == 4 || (version > 4 && reader.number()? != 0) {
             root.calendar_shift_ms = Some(reader.number()?);
+        }
+        if version > 5 {
+            root.feed.window = WatchWindow {
+                floor: reader.counter()?,
+                kept_ms: reader.number()?,
+                until_ms: reader.number()?,
+                backups_until_ms: reader.number()?,
+            };
         }
         if !reader.is_empty() {
             root.expiry_held_until_ms = reader.number()?;
@@ -265,6 +281,25 @@ mod tests {
             assert_eq!(root.encode(), [&front, rest].concat());
             assert_eq!(Root::decode(&root.encode()), Some(root));
         }
+    }
+
+    #[test]
+    fn a_root_with_a_watch_window_has_these_bytes_for_ever() {
+        let mut root = Root {
+            salt: 1,
+            bytes: Some(9),
+            calendar_shift_ms: Some(7),
+            ..Root::default()
+        };
+        root.feed.window = WatchWindow {
+            floor: 2,
+            kept_ms: 3,
+            until_ms: 4,
+            backups_until_ms: 5,
+        };
+        let front = [6, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0];
+        assert_eq!(root.encode(), [&front[..], &[1, 7, 2, 3, 4, 5, 0, 9]].concat());
+        assert_eq!(Root::decode(&root.encode()), Some(root));
     }
 
     /// The time wrapped around to 2^64 here, at which every key with a ttl had expired.

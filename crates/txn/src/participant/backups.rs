@@ -10,6 +10,7 @@ use crate::feed::language::{self, RESTORE_STEP, is_due};
 use crate::model::error::Result;
 use crate::model::feed::calls::Refusal;
 use crate::model::feed::records::{FEED_SIGNAL, Position, Record, Topic};
+use crate::model::feed::window::Consumer;
 use crate::model::head::{Head, retimed};
 use crate::model::limits::PAGE_RECORDS_MAX;
 use crate::model::names::{self, Name, Owner};
@@ -29,11 +30,11 @@ const REBUILDING: u64 = Restored::FINISHED - 1;
 /// A reply has about this many bytes of feed, plus the rest of the last revision. The reader holds one for each group.
 const TAIL_BYTES: usize = 128 << 10;
 
-pub(crate) async fn tail(tx: &Tx, after: u64, revision_min: u64) -> Result<Reply> {
+pub(crate) async fn tail(tx: &Tx, consumer: Consumer, after: u64, revision_min: u64) -> Result<Reply> {
     if tx.state().awaits_slots() {
         return Ok(Reply::Busy);
     }
-    match tx.feed_floor().await? {
+    match tx.floor_for(consumer).await? {
         Some(floor) if after >= floor => {}
         floor => {
             let floor = floor.unwrap_or(tx.last_revision());
@@ -69,6 +70,9 @@ pub(crate) async fn tail(tx: &Tx, after: u64, revision_min: u64) -> Result<Reply
             break;
         }
         next = page.next;
+    }
+    if let Err(refusal) = tx.check_age(consumer, &records) {
+        return Ok(Reply::Refused(refusal));
     }
     Ok(Reply::Tail {
         slots,

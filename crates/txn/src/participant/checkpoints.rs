@@ -15,6 +15,7 @@ use crate::model::codec::{decode, encode};
 use crate::model::error::Result;
 use crate::model::feed::calls::{Call, Checkpoint, Refusal};
 use crate::model::feed::records::FEED_SIGNAL;
+use crate::model::feed::window::Consumer;
 use crate::model::limits::NUMBER_MAX;
 use crate::model::names::{self, Name};
 use crate::model::sweep::{SweepError, SweepProgress, SweepResult};
@@ -108,7 +109,7 @@ pub(crate) async fn align(tx: &Tx, alignment: Alignment) -> Result<Reply> {
     }
     // A full disk may not take the log entry, and reads would wait behind that.
     if !context.is_full {
-        tx.keep_feed(alignment.kept_ms, revision).await?;
+        tx.keep_feed(Consumer::Watcher, alignment.kept_ms, revision).await?;
     }
     let slots = tx.slots();
     let memo = tx.memo::<CheckpointState>();
@@ -121,7 +122,7 @@ pub(crate) async fn align(tx: &Tx, alignment: Alignment) -> Result<Reply> {
         0 => find(tx, NUMBER_MAX).await,
         _ => Checkpoint::default(),
     };
-    let floor = tx.feed_floor().await?.unwrap_or(0);
+    let floor = tx.floor_for(Consumer::Watcher).await?.unwrap_or(0);
     raise(tx, alignment.revision_min);
     if let Some(checkpoint) = alignment.checkpoint {
         memo.covered.update(|covered| covered.max(checkpoint.start));

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use crate::model::answers::Answer;
 use crate::model::error::Result;
 use crate::model::feed::records::Position;
+use crate::model::feed::window::Consumer;
 use crate::model::head::Head;
 use crate::model::names::{self, Name};
 use crate::mutants::{Mutant, active};
@@ -60,7 +61,7 @@ impl Effects {
             let old = tx.get(&name).await;
             tx.state().adopt(name, old, record, self.revision);
         }
-        tx.keep_feed(self.feed_kept_ms, self.revision).await?;
+        tx.keep_feed(Consumer::Backup, self.feed_kept_ms, self.revision).await?;
         let state = &mut *tx.state();
         // A group that was rescued (refounded after losing its majority) serves again once a transaction over all slots
         // has *aligned* it with the others. One that was prepared before the rescue has a lower revision, and must not

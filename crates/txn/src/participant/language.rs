@@ -8,6 +8,7 @@ use std::rc::Rc;
 use crate::language::Language;
 use crate::model::codec::encode;
 use crate::model::error::{Error, Result};
+use crate::model::feed::window::Consumer;
 use crate::model::job::{GROUP_LANGUAGE, Job, LanguageId};
 use crate::model::script_records::Script;
 use crate::participant::{
@@ -98,7 +99,8 @@ async fn serve_rare(tx: &Tx, request: Request) -> Result<Reply> {
         Request::Offer(slots) => retained_copies::offer(tx, slots).await?,
         Request::Reread { slots, from } => retained_copies::reread(tx, slots, from).await,
         Request::Resume { offer, is_copied } => retained_copies::resume(tx, *offer, is_copied).await?,
-        Request::Tail { after, revision_min } => backups::tail(tx, after, revision_min).await?,
+        Request::Tail { after, revision_min } => backups::tail(tx, Consumer::Backup, after, revision_min).await?,
+        Request::Follow { after, revision_min } => backups::tail(tx, Consumer::Watcher, after, revision_min).await?,
         Request::Align(alignment) => checkpoints::align(tx, alignment).await?,
         Request::Rewind(revision) => Reply::Checkpoint(checkpoints::find(tx, revision).await),
         Request::HasScripts(shas) => script_copies::has_scripts(tx, &shas).await,

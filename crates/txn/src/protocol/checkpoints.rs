@@ -9,7 +9,7 @@ use crate::model::slots::SlotRange;
 /// What a group is to do before it reports its [`GroupRevisions`]. Repeating it does no harm.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Alignment {
-    /// See [`Call::Mark`](crate::feed::Call::Mark).
+    /// See [`Call::Watch`](crate::feed::Call::Watch).
     pub kept_ms: u64,
     pub revision_min: u64,
     pub checkpoint: Option<Checkpoint>,
@@ -24,7 +24,7 @@ pub(crate) struct GroupRevisions {
     pub closed: u64,
     /// No change so far has a higher revision.
     pub changed: u64,
-    /// The feed has all changes after this revision; 0 while it is off.
+    /// Watchers can read all changes after this revision; 0 while they can read none.
     pub floor: u64,
     pub latest: Checkpoint,
 }

@@ -137,6 +137,9 @@ pub(crate) enum Request {
     LockInQueue { wanted: LockRequest, reads: Reads, position: QueuePosition, queues: bool },
     /// The client blocks no longer, so its claims end.
     Leave(Rank),
+
+    /// Like `Tail`, for watchers. It is sent only with `JobContext::has_release_0_6`.
+    Follow { after: u64, revision_min: u64 },
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -273,7 +276,7 @@ impl Request {
             Self::Hand { keys, .. } => *keys < NUMBER_MAX,
             Self::Take { piece, .. } => piece.flushes < NUMBER_MAX && are_shipped(&piece.writes),
             Self::Activate(handover) | Self::ActivateUnaligned(handover) => handover.inheritance.is_valid(),
-            Self::Tail { revision_min, .. } => *revision_min < NUMBER_MAX,
+            Self::Tail { revision_min, .. } | Self::Follow { revision_min, .. } => *revision_min < NUMBER_MAX,
             Self::Align(alignment) => alignment.is_valid(),
             Self::Rewind(revision) => *revision < NUMBER_MAX,
             Self::Load { stage, writes } => (1..NUMBER_MAX).contains(stage) && are_shipped(writes),

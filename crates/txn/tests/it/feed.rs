@@ -1,7 +1,7 @@
 //! The change feed. The simulator checks it across leaders; these are its edges.
 
-use torc_txn::feed::{BackupPoint, Call, Refusal, Watcher};
-use torc_txn::{Ending, Job, Memory, Replies};
+use torc_txn::feed::{BackupPoint, Call, Position, Refusal, Watcher};
+use torc_txn::{Ending, Job, Memory, Release, Replies};
 
 use crate::lines::{ask, memory};
 
@@ -14,7 +14,7 @@ fn replies(memory: &mut Memory, job: &Job) -> Replies {
 
 fn turn_on(memory: &mut Memory, kept_ms: u64) -> Watcher {
     Watcher::after(
-        BackupPoint::of(&replies(memory, &Call::Mark { kept_ms }.job()))
+        BackupPoint::of(&replies(memory, &Call::Watch { kept_ms }.job()))
             .unwrap()
             .revision,
     )
@@ -107,4 +107,80 @@ fn a_transaction_that_takes_many_records_and_pages_is_one_commit() {
         Vec::from_iter(follow(&mut memory, &mut watcher).unwrap().iter().map(String::len)),
         [8]
     );
+}
+
+fn back_up(memory: &mut Memory, kept_ms: u64) -> u64 {
+    let mark = BackupPoint::of(&replies(memory, &Call::Mark { kept_ms }.job()));
+    mark.unwrap().revision
+}
+
+fn is_too_old(memory: &mut Memory, revision: u64) -> bool {
+    matches!(
+        follow(memory, &mut Watcher::after(revision)),
+        Err(Refusal::TooOld { .. })
+    )
+}
+
+fn backup_can_read(memory: &mut Memory, revision: u64) -> bool {
+    Refusal::check(&replies(memory, &Call::Read(Position::after(revision)).job())).is_ok()
+}
+
+/// A backup turned the feed on, and a later watcher was shown values that had been deleted before it came.
+#[test]
+fn a_watcher_reads_nothing_that_only_a_backup_has_kept() {
+    let mut memory = memory();
+    let saved = back_up(&mut memory, 3_600_000);
+    ask(&mut memory, "put a 1; delete a");
+    assert!(is_too_old(&mut memory, saved));
+    let mut watcher = turn_on(&mut memory, 1_000);
+    assert!(is_too_old(&mut memory, saved) && is_too_old(&mut memory, watcher.revision() - 1));
+    ask(&mut memory, "put b 1");
+    assert_eq!(follow(&mut memory, &mut watcher).unwrap(), ["b"]);
+
+    // Once no watcher has renewed it in time, the next one begins anew.
+    memory.pass(600);
+    ask(&mut memory, "put c 1");
+    memory.pass(401);
+    back_up(&mut memory, 3_600_000);
+    assert!(is_too_old(&mut memory, watcher.revision()));
+    turn_on(&mut memory, 1_000);
+    assert!(is_too_old(&mut memory, watcher.revision()));
+    assert!(backup_can_read(&mut memory, saved));
+}
+
+#[test]
+fn watchers_and_backups_each_keep_their_own_retention() {
+    let mut memory = memory();
+    let first = turn_on(&mut memory, 1_000).revision();
+    ask(&mut memory, "put a 1");
+    let saved = back_up(&mut memory, 2_500);
+    ask(&mut memory, "put b 1");
+    let renew_after = |memory: &mut Memory, ms| {
+        memory.pass(ms);
+        turn_on(memory, 1_000);
+        memory.sweep();
+    };
+    renew_after(&mut memory, 1_000);
+    assert_eq!(follow(&mut memory, &mut Watcher::after(first)).unwrap(), ["a", "b"]);
+    renew_after(&mut memory, 1);
+    assert!(is_too_old(&mut memory, first) && is_too_old(&mut memory, saved));
+    // The watchers' renewal now outlasts the backup's.
+    renew_after(&mut memory, 900);
+    assert!(backup_can_read(&mut memory, saved));
+    renew_after(&mut memory, 900);
+    assert!(!backup_can_read(&mut memory, saved));
+}
+
+#[test]
+fn while_a_member_may_run_release_0_5_a_backup_sends_and_stores_nothing_new() {
+    let from = Position::after(7);
+    let [mark, read] = [Call::Mark { kept_ms: 9 }, Call::Follow(from)].map(|call| Call::for_release_0_5(call.job()));
+    assert!(mark.as_bytes().ends_with(&[1, 9]) && read.as_bytes().ends_with(&[2, 8, 0]));
+    let records = [Call::Mark { kept_ms: 9 }, Call::Watch { kept_ms: 9 }].map(|call| {
+        let mut memory = memory();
+        memory.context.set_release(Release::V0_5);
+        replies(&mut memory, &call.job());
+        memory.records.clone()
+    });
+    assert_eq!(records[0], records[1]);
 }

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use torc_txn::feed::FEED_LANGUAGE;
+use torc_txn::feed::{self, FEED_LANGUAGE};
 use torc_txn::groups::{Map, Needs, Redirect, Route};
 use torc_txn::{Job, LanguageId};
 
@@ -144,6 +144,11 @@ impl Groups {
             return calls::refuse(request.origin, cause, site);
         }
         let Some(map) = self.router.map(request.bucket) else {
+            if request.job.language() == FEED_LANGUAGE
+                && !site.routing.ring().cluster().has_feature(features::RELEASE_0_6)
+            {
+                request.job = feed::Call::for_release_0_5(request.job);
+            }
             return self.begin(GroupId::of(request.bucket), request, site);
         };
         if request.job.language() == FEED_LANGUAGE {

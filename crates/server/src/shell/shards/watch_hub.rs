@@ -171,7 +171,7 @@ impl Hub {
 
     async fn follow(&self, calls: &Calls) -> Result<(), Problem> {
         let mut reader = Watcher::after(self.revision.get());
-        let kept_ms = calls.shard.shared.config.feed_ms();
+        let kept_ms = calls.shard.shared.config.feed_seconds * 1_000;
         let renew_every = Duration::from_millis(kept_ms / 4);
         let mut renew_at = Instant::now();
         let mut progress_at = Instant::now() + PROGRESS_EVERY;
@@ -274,7 +274,7 @@ impl Calls {
         let kept_ms = if self.shard.hubs.has(self.bucket) {
             0
         } else {
-            self.shard.shared.config.feed_ms()
+            self.shard.shared.config.feed_seconds * 1_000
         };
         let read = |replies: &Replies| match self.is_split {
             true => Opening::of(replies),
@@ -283,12 +283,12 @@ impl Calls {
         self.once(self.opening_job(kept_ms), 0, read).await
     }
 
-    /// The job that keeps the feed on for `kept_ms`, and returns the current revision. `Mark` does that in one Raft
-    /// group. A bucket of several needs `Open`, because `Mark` would lock all of them.
+    /// The job that keeps the feed on for `kept_ms`, and returns the current revision. `Watch` does that in one Raft
+    /// group. A bucket of several needs `Open`, because `Watch` would lock all of them.
     fn opening_job(&self, kept_ms: u64) -> Job {
         match self.is_split {
             true => Call::Open { kept_ms }.job(),
-            false => Call::Mark { kept_ms }.job(),
+            false => Call::Watch { kept_ms }.job(),
         }
     }
 

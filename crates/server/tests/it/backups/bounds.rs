@@ -221,3 +221,41 @@ fn siblings_that_exceed_a_frame_make_the_backup_partial_and_spare_the_other_buck
     run(&cluster, &format!("restore {id} --bucket redis --as saved --yes"));
     assert_eq!(exported(&cluster, "saved").len(), 10);
 }
+
+/// A backup turned the feed on, and whoever could read the bucket later got its deleted values from there.
+#[test]
+#[ignore = "takes seconds: cargo xtask ci tests"]
+fn a_watch_gets_no_change_that_only_a_backup_has_kept() {
+    let target = Target::new();
+    let cluster = target.cluster(1, "");
+    let node = &cluster[0];
+    let listed = || {
+        node.json("/v1/keys/strong")["revision"]
+            .as_str()
+            .expect("a revision")
+            .to_owned()
+    };
+    let watch_status = |revision: &str| {
+        let answer = node
+            .http()
+            .send("GET", &format!("/v1/watch/strong?from={revision}"), &[], b"");
+        answer.expect("an answer").status
+    };
+    for groups in [None, Some(2)] {
+        groups.into_iter().for_each(|groups| cluster.split_strong(groups));
+        node.ask("PUT", "/v1/kv/strong/first", &[], b"1").expect(204);
+        back_up(&cluster);
+        let before = listed();
+        node.ask("PUT", "/v1/kv/strong/card", &[], b"4111").expect(204);
+        node.ask("DELETE", "/v1/kv/strong/card", &[], b"").expect(204);
+        assert_eq!(watch_status(&before), 410, "{groups:?}");
+        let watched = listed();
+        node.ask("PUT", "/v1/kv/strong/last", &[], b"2").expect(204);
+        back_up(&cluster);
+        assert_eq!(
+            [watch_status(&before), watch_status(&watched)],
+            [410, 200],
+            "{groups:?}"
+        );
+    }
+}

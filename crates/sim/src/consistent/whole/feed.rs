@@ -33,6 +33,8 @@ pub(super) struct Readers {
     rng: Rng,
     kept_ms: u64,
     watch: Option<Watch>,
+    /// The watcher's next or current call keeps the feed on for it.
+    is_renewing: bool,
     backup: Backup,
 }
 
@@ -79,6 +81,7 @@ impl Readers {
             rng,
             kept_ms,
             watch: None,
+            is_renewing: false,
             backup: Backup::new(kept_ms),
         }
     }
@@ -90,8 +93,8 @@ impl Readers {
         }
         let (job, wait_ms) = match (reader, &mut self.watch) {
             (COPIER, _) => (self.backup.copier.job(), 0),
-            (_, None) => (feed::Call::Mark { kept_ms: self.kept_ms }.job(), 0),
-            (_, Some(watch)) => (watch.next_job(&mut self.rng), self.rng.pick(&[0, 500])),
+            (_, Some(watch)) if !self.is_renewing => (watch.next_job(&mut self.rng), self.rng.pick(&[0, 500])),
+            (_, _) => (feed::Call::Watch { kept_ms: self.kept_ms }.job(), 0),
         };
         let options = Options {
             timeout_ms: Some(5_000),
@@ -145,6 +148,7 @@ impl Readers {
 
     fn follow(&mut self, replies: &Replies, raft: &RaftChecker) -> Result<Option<Refusal>, Violation> {
         let Some(watch) = &mut self.watch else {
+            self.is_renewing = false;
             let begin = |mark: BackupPoint| Watch {
                 watcher: Watcher::after(mark.revision),
                 from: mark.revision,
@@ -156,6 +160,10 @@ impl Readers {
                 .map(|mark| self.watch = Some(begin(mark)))
                 .err());
         };
+        if std::mem::take(&mut self.is_renewing) {
+            return Ok(Refusal::check(replies).err());
+        }
+        self.is_renewing = self.kept_ms < FOR_EVER_MS && self.rng.percent(50);
         match watch.watcher.on_replies(replies) {
             Ok(commits) => watch.check(commits, raft).map(|()| None),
             Err(refusal) => Ok(Some(refusal)),

@@ -16,10 +16,15 @@ use crate::model::root::Root;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Call {
     /// Turns the bucket's topic (the change feed of all its writes) on, or renews it: for `kept_ms` it stays on, and
-    /// retains each record. With 0 the topic stays as it is. Answers a [`BackupPoint`].
+    /// retains each record. With 0 the topic stays as it is. Answers a [`BackupPoint`]. It is for backups, and lets
+    /// watchers read no more than before.
     Mark { kept_ms: u64 },
+    /// Like `Mark`, for watchers.
+    Watch { kept_ms: u64 },
     /// Answers [`Records`] of the bucket's topic. The call may wait until there are some.
     Read(Position),
+    /// Like `Read`, for watchers: what only backups have kept is too old.
+    Follow(Position),
     /// Answers a [`Page`] of the bucket's records from this name on, without answers and feed.
     Page(Name),
     /// Writes into a bucket that is being restored, unless a later `stage` has been loaded. The writes are encoded by
@@ -31,7 +36,7 @@ pub enum Call {
         mark: BackupPoint,
         revision: u64,
     },
-    /// Only for a split bucket: turns the feed on or renews it as `Mark` does, but takes no locks. Answers an
+    /// Only for a split bucket: turns the feed on or renews it as `Watch` does, but takes no locks. Answers an
     /// [`Opening`].
     Open { kept_ms: u64 },
     /// Only for a split bucket: answers the [`Checkpoint`] for a revision that is too old for the opening's checkpoint.
@@ -97,7 +102,7 @@ impl Call {
         }
         let out = writer.out();
         match self {
-            Self::Mark { kept_ms } => put_numbers(out, &[1, *kept_ms]),
+            Self::Watch { kept_ms } => put_numbers(out, &[1, *kept_ms]),
             Self::Read(from) => put_numbers(out, &[2, from.revision, from.part.into()]),
             Self::Page(from) => {
                 out.push(3);
@@ -114,14 +119,25 @@ impl Call {
             Self::Open { kept_ms } => put_numbers(out, &[6, *kept_ms]),
             Self::Rewind(revision) => put_numbers(out, &[7, *revision]),
             Self::Checkpoint => out.push(8),
+            Self::Mark { kept_ms } => put_numbers(out, &[9, *kept_ms]),
+            Self::Follow(from) => put_numbers(out, &[10, from.revision, from.part.into()]),
         }
         writer.finish()
+    }
+
+    /// A job of the feed as release 0.5.0 reads it, which does not tell backups from watchers.
+    pub fn for_release_0_5(job: Job) -> Job {
+        match Self::of(&job) {
+            Some(Self::Mark { kept_ms }) => Self::Watch { kept_ms }.job(),
+            Some(Self::Follow(from)) => Self::Read(from).job(),
+            _ => job,
+        }
     }
 
     pub(crate) fn of(job: &Job) -> Option<Self> {
         let mut body = job.body();
         let call = match body.byte()? {
-            1 => Self::Mark {
+            1 => Self::Watch {
                 kept_ms: body.counter()?,
             },
             2 => Self::Read(take_position(&mut body)?),
@@ -140,6 +156,10 @@ impl Call {
             },
             7 => Self::Rewind(body.counter()?),
             8 => Self::Checkpoint,
+            9 => Self::Mark {
+                kept_ms: body.counter()?,
+            },
+            10 => Self::Follow(take_position(&mut body)?),
             _ => return None,
         };
         (body.is_empty() && call.may_write() == job.may_write()).then_some(call)
@@ -147,9 +167,9 @@ impl Call {
 
     fn may_write(&self) -> bool {
         match self {
-            Self::Mark { kept_ms } | Self::Open { kept_ms } => *kept_ms > 0,
+            Self::Mark { kept_ms } | Self::Watch { kept_ms } | Self::Open { kept_ms } => *kept_ms > 0,
             Self::Load { .. } | Self::Finish { .. } => true,
-            Self::Read(_) | Self::Page(_) | Self::Rewind(_) | Self::Checkpoint => false,
+            Self::Read(_) | Self::Follow(_) | Self::Page(_) | Self::Rewind(_) | Self::Checkpoint => false,
         }
     }
 }

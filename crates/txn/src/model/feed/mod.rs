@@ -3,3 +3,4 @@
 pub(crate) mod calls;
 pub(crate) mod entries;
 pub(crate) mod records;
+pub(crate) mod window;
