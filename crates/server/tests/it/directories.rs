@@ -44,7 +44,8 @@ fn a_directory_that_knows_its_cluster_ignores_what_is_configured_for_founding_an
     cluster.stop_all();
     let valid = std::fs::read_to_string(&cluster[0].config).expect("its configuration");
 
-    let other = Cluster::start(&Settings {
+    // This node does not run: one that answered for another cluster would stop the first.
+    let other = Cluster::configure(&Settings {
         nodes: 1,
         ..Settings::default()
     });
