@@ -147,7 +147,7 @@ pub(crate) fn exec(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     let Some(transaction) = call.session.transaction.take() else {
         return Err(Refused::of("ERR EXEC without MULTI"));
     };
-    let watches = std::mem::take(&mut call.session.watches);
+    let mut watches = std::mem::take(&mut call.session.watches);
     if transaction.is_refused {
         return Err(Refused::of(
             "EXECABORT Transaction discarded because of previous errors.",
@@ -159,6 +159,7 @@ pub(crate) fn exec(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
         ));
     }
     let bucket = call.consistent_bucket();
+    watches.follow(call.session.selected(), bucket);
     if watches.are_outside(bucket) {
         return Err(Refused::of(
             "EXECABORT Transaction discarded because it watches keys of another bucket.",
@@ -226,7 +227,9 @@ pub(crate) fn watch(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     let Some(bucket) = bucket else {
         return Err(call.needs_agreement(call.spec.name));
     };
+    let database = call.session.selected();
     let watches = &mut call.session.watches;
+    watches.follow(database, Some(bucket));
     if watches.are_outside(Some(bucket)) || !watches.has_room_for(call.args) {
         watches.fail();
         return Err(Refused::of(format!(

@@ -6,7 +6,12 @@
 //! leader rolls back a command whose reply needs more. That command is resubmitted with a larger reservation, or
 //! refused if the memory budget has none.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
+use torc_core::access::{Need, allows};
+use torc_core::base::id::BucketId;
+use torc_core::model::bucket::{Catalog, Mode};
 use torc_core::model::command::Command;
 use torc_core::model::outcome::{Cause, Certainty, Failure, Outcome};
 use torc_redis::{JobLimits, RedisJob, Reply};
@@ -21,7 +26,7 @@ use crate::resp::host::{Host, Ticket};
 use crate::resp::mailbox::ClientOrder;
 use crate::resp::pipeline::{OrderingKey, PendingCommands, PendingState, ReplyLength};
 use crate::resp::wire::args::OwnedArgs;
-use crate::resp::wire::refused::of_failure;
+use crate::resp::wire::refused::{Refused, of_failure};
 use crate::resp::wire::writer::{Protocol, Writer};
 
 /// No job starts while the client has more than this to read: the replies to a pipeline must not pile up.
@@ -38,6 +43,14 @@ impl Connection {
     #[must_use]
     pub fn is_blocked(&self) -> bool {
         matches!(self.front_job(), Some((PendingState::Running, run)) if run.may_wait())
+    }
+
+    /// True if the caller is to abandon the blocking command, because its database has another bucket by now. The
+    /// command then waits in that one.
+    pub fn waits_in_old_bucket(&mut self, catalog: &Arc<Catalog>) -> bool {
+        let current = self.session.bucket(catalog).map(|bucket| bucket.id).ok();
+        let is_old = |run: &JobRun| run.may_wait() && current.is_some_and(|current| current != run.bucket);
+        self.front_job().is_some_and(|(_, run)| is_old(run))
     }
 
     /// True while a command such as `DBSIZE` or `KEYS` walks over the keys, which has no deadline. If its client is
@@ -123,9 +136,9 @@ impl Connection {
     }
 
     pub(super) fn push_job(&mut self, run: JobRun) {
-        if matches!(run.purpose, JobPurpose::Mixed(_) | JobPurpose::Watch(_)) {
+        if run.wait_ms > 0 || !matches!(run.purpose, JobPurpose::Pipeline(_)) {
             // The connection's own commands in a transaction come before those that follow EXEC, and EXEC needs the
-            // revisions that WATCH brings.
+            // revisions that WATCH brings. While a command blocks, its database may get another bucket.
             self.backlog.push_front(Step::Wait);
         }
         self.push(
@@ -151,6 +164,11 @@ impl Connection {
         let replies = match self.unblocked.take() {
             Some(ClientOrder::Error) if is_void => vec![Reply::error("UNBLOCKED client unblocked via CLIENT UNBLOCK")],
             Some(_) if is_void => vec![Reply::NilArray],
+            None if is_void && run.wait_ms > 0 => match self.new_bucket_of(&run, host) {
+                Ok(Some(bucket)) => return self.resubmit(JobRun { bucket, ..run }, host),
+                Ok(None) => self.replies_of(outcome, &mut run),
+                Err(refused) => vec![Reply::error(refused.0)],
+            },
             _ => self.replies_of(outcome, &mut run),
         };
         let before = self.output.len();
@@ -163,17 +181,47 @@ impl Connection {
             return self.drop_all_commands();
         }
         if let Some(rest) = rest {
-            self.pending.hold(0, 0, rest.held_bytes());
-            let entry = self.pending.at(0);
-            entry.state = PendingState::Waiting(None);
-            entry.answer = Answer::Job(Box::new(rest));
-            return self.start_job(host);
+            return self.resubmit(rest, host);
         }
         self.session
             .count_begun(self.pending.at(0).begun.take(), &self.output[before..], host);
         self.pending.complete(0);
         self.pending.pop();
         self.release(true, host);
+    }
+
+    /// Lets a job take the place of the one at the front, which is over.
+    fn resubmit(&mut self, run: JobRun, host: &mut dyn Host) {
+        if self.is_lost {
+            return self.drop_all_commands();
+        }
+        self.pending.hold(0, 0, run.held_bytes());
+        let entry = self.pending.at(0);
+        entry.state = PendingState::Waiting(None);
+        entry.answer = Answer::Job(Box::new(run));
+        self.start_job(host);
+    }
+
+    /// The bucket that the connection's database has now, unless it is still that of this blocking command.
+    ///
+    /// # Errors
+    /// The command can't run in the new bucket: NOPERM, WRONGMODE.
+    fn new_bucket_of(&mut self, run: &JobRun, host: &dyn Host) -> Result<Option<BucketId>, Refused> {
+        let current = self.session.bucket(host.catalog()).ok();
+        let Some(bucket) = current.filter(|bucket| bucket.id != run.bucket).cloned() else {
+            return Ok(None);
+        };
+        let need = if run.job.may_write() {
+            Need::Write(&bucket.name)
+        } else {
+            Need::Read(&bucket.name)
+        };
+        let _permit = allows(&host.identity().rights, need)
+            .map_err(|denied| Refused::of(format!("NOPERM the database has another bucket now: {denied}")))?;
+        if bucket.mode != Mode::Consistent {
+            return Err(self.session.needs_agreement(self.session.last_command, host));
+        }
+        Ok(Some(bucket.id))
     }
 
     fn drop_all_commands(&mut self) {
@@ -268,7 +316,8 @@ impl Connection {
             }
             (JobPurpose::Watch(keys), Reply::Integer(revision)) => {
                 let revisions = std::iter::repeat(revision.cast_unsigned());
-                self.session.watches.add(run.bucket, keys.args(), revisions);
+                let database = self.session.selected();
+                self.session.watches.add(database, run.bucket, keys.args(), revisions);
                 Writer { out, protocol }.ok();
             }
             // The groups of a split bucket have revisions of their own.
@@ -280,7 +329,8 @@ impl Connection {
                         0
                     }
                 };
-                (self.session.watches).add(run.bucket, keys.args(), revisions.iter().map(revision));
+                let database = self.session.selected();
+                (self.session.watches).add(database, run.bucket, keys.args(), revisions.iter().map(revision));
                 Writer { out, protocol }.ok();
             }
             (JobPurpose::Watch(_), error) => {

@@ -16,6 +16,8 @@ const KEY_BYTES: usize = 64;
 #[derive(Debug, Default)]
 pub(crate) struct Watches {
     bucket: Option<BucketId>,
+    /// The database that had this bucket; `None` if the bucket was chosen by name.
+    database: Option<u64>,
     keys: BTreeMap<Bytes, u64>,
     bytes: usize,
     has_failed: bool,
@@ -44,8 +46,24 @@ impl Watches {
         self.bucket.is_some() && self.bucket != bucket
     }
 
+    /// Notes which consistent bucket a database has now. If the watched keys are of its former one, they count as
+    /// changed, as after Redis's SWAPDB.
+    pub(crate) fn follow(&mut self, database: Option<u64>, bucket: Option<BucketId>) {
+        if database.is_some() && database == self.database && self.are_outside(bucket) {
+            *self = Self::default();
+            self.fail();
+        }
+    }
+
     /// Adds the keys of a WATCH. A key that is watched already keeps its first revision.
-    pub(crate) fn add(&mut self, bucket: BucketId, watch: Args<'_>, revisions: impl Iterator<Item = u64>) {
+    pub(crate) fn add(
+        &mut self,
+        database: Option<u64>,
+        bucket: BucketId,
+        watch: Args<'_>,
+        revisions: impl Iterator<Item = u64>,
+    ) {
+        self.database = database;
         self.bucket = Some(bucket);
         for (key, revision) in watch.words().skip(1).zip(revisions) {
             if !self.keys.contains_key(key) {
