@@ -122,7 +122,8 @@ impl TestNode {
                 match effect {
                     Effect::Send { .. }
                     | Effect::Reconnect { .. }
-                    | Effect::Published { .. }
+                    | Effect::Published(_)
+                    | Effect::MessagesMissed
                     | Effect::Presence(_)
                     | Effect::Topology(_)
                     | Effect::Notice(_)

@@ -13,7 +13,7 @@ pub trait Interpreter {
     /// Prepares a script for this task; `None` if the system has no memory for one more.
     fn start(&self, task: Task) -> Option<Box<dyn Script>>;
 
-    /// The node at which the scripts run. Without one, they can't call INFO or PUBSUB.
+    /// The node at which the scripts run. Without one, they can't call INFO or PUBSUB, and PUBLISH answers 0.
     fn node(&self) -> Option<&dyn NodeView> {
         None
     }
@@ -30,6 +30,8 @@ pub trait NodeView {
     fn subscribed(&self, kind: SubscriptionKind) -> Vec<Bytes>;
     /// How many subscribers a channel has at all nodes.
     fn subscribers(&self, kind: SubscriptionKind, name: &[u8]) -> usize;
+    /// How many subscriptions at all nodes get a message on this channel. The work of matching is added to `steps`.
+    fn receivers(&self, kind: SubscriptionKind, channel: &[u8], steps: &mut usize) -> usize;
     /// True if FLUSHALL in this database would have to empty or search others, which a script can't do.
     fn flushall_reaches_further(&self, database: Option<i64>) -> bool;
 }

@@ -40,7 +40,8 @@ pub use jobs::xread_pinning::{pin_job, pinned};
 pub use memory::Memory;
 pub use protocol::caller::Caller;
 pub use protocol::channels::{
-    CLIENTS_CHANNEL, SHARD_CHANNEL_PREFIX, SubscriptionKind, is_sentinel_channel, refusal_of_channel,
+    CHANNEL_BYTES_MAX, CLIENTS_CHANNEL, SHARD_CHANNEL_PREFIX, SubscriptionKind, database_of_channel,
+    is_sentinel_channel, refusal_of_channel, refusal_of_length,
 };
 pub use protocol::error::Error;
 pub use protocol::reply::{RedisReplies, Reply};

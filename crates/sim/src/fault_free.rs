@@ -219,7 +219,11 @@ impl FaultFreeCluster {
                 Effect::Reply { request, outcome } => self.replies.push_back((index, request, outcome)),
                 Effect::Notice(notice) => self.notices.push_back((index, notice)),
                 Effect::Topology(topology) => self.topologies[index] = topology,
-                Effect::Reconnect { .. } | Effect::Published { .. } | Effect::Presence(_) | Effect::Ring(_) => {}
+                Effect::Reconnect { .. }
+                | Effect::Published(_)
+                | Effect::MessagesMissed
+                | Effect::Presence(_)
+                | Effect::Ring(_) => {}
             }
         }
     }

@@ -441,6 +441,14 @@ torc_txn::planted_bugs! {
     LostChangeSkipped: Scenario("redis_port::registry_changes_on_a_bad_network"),
     /// Nothing shows a node that it has missed the last change of a peer's client registry.
     LastChangeUnnoticed: Scenario("redis_port::registry_changes_on_a_bad_network"),
+    /// A node does not notice that a number is missing among a peer's published messages.
+    SkippedMessageUnnoticed: Scenario("pubsub::messages_are_lost_between_nodes"),
+    /// A node does not count with the messages of a peer that stays out of reach.
+    AbsentPublisherUnnoticed: Scenario("pubsub::a_publisher_goes"),
+    /// A node does not count with the last messages of a peer that has crashed and is back at once.
+    PublisherRestartUnnoticed: Scenario("pubsub::a_publisher_goes"),
+    /// A deposed leader tells nobody of the messages of its last entries.
+    UnpublishedUnreported: Scenario("pubsub::a_leader_is_deposed_before_it_publishes"),
     /// A primary that is gone is named until its successor is steady.
     DeadPrimaryNamed: Scenario("redis_port::the_primary_dies"),
     /// A follower answers stale reads however long ago it has heard a leader.

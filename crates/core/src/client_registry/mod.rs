@@ -64,8 +64,8 @@ struct Asking {
 }
 
 impl RegistryReplication {
-    pub(crate) fn new(status: Status, site: &mut Site) -> Self {
-        let run = site.random.next_u64();
+    /// `run` differs with each start of the node.
+    pub(crate) fn new(run: u64, status: Status, site: &Site) -> Self {
         Self {
             table: BTreeMap::new(),
             version: Version { run, number: 0 },

@@ -14,8 +14,10 @@ use crate::base::time::{Now, Time};
 use crate::client_registry::{self, Primary, RegistryReplication};
 use crate::cluster::Member;
 use crate::cluster::handshake::{BASE_PORT_MAX, split_address};
+use crate::consistent::pubsub::{self, Publishers};
 use crate::model::bucket::{Mode, PipelineOrder};
-use crate::protocol::client_registry::{Change, Endpoint, RegistryMessage, Status, Topology};
+use crate::protocol::client_registry::{Change, Endpoint, RegistryMessage, Status, Topology, Version};
+use crate::protocol::consistent::Publication;
 use crate::protocol::effect::{Effect, Outbox};
 
 /// How often a node checks whether it is ready and whether it leads, in milliseconds.
@@ -27,6 +29,7 @@ const OWNERS_CHECK_MS: u64 = 500;
 #[derive(Debug)]
 pub(super) struct Clients {
     registry: RegistryReplication,
+    publishers: Publishers,
     primary: Primary,
     /// Where to send clients, as this node last reported it to the server that runs it.
     topology: Arc<Topology>,
@@ -44,8 +47,10 @@ impl Node {
             is_ready: false,
             leads: None,
         };
+        let run = self.site.random.next_u64();
         self.clients = Some(Clients {
-            registry: RegistryReplication::new(status, &mut self.site),
+            registry: RegistryReplication::new(run, status, &self.site),
+            publishers: Publishers::new(run, &mut self.site),
             primary: Primary::default(),
             topology: Arc::default(),
             is_withdrawn: false,
@@ -53,6 +58,29 @@ impl Node {
             owners_check_at: now.time,
         });
         self.end_plain_step(true, out);
+    }
+
+    /// Tells the peers that this node publishes nothing more, so that its stop costs them no subscribers.
+    pub fn stop_publishing(&mut self, now: Now, out: &mut Outbox) {
+        self.enter(now, out);
+        if !self.consistent.may_publish_later() {
+            pubsub::announce(true, &mut self.site);
+        }
+        self.end_plain_step(true, out);
+    }
+
+    pub(super) fn on_numbered(&mut self, from: NodeId, version: Version, publication: Publication) {
+        if let Some(clients) = &mut self.clients {
+            clients
+                .publishers
+                .on_numbered(from, version, publication, &mut self.site);
+        }
+    }
+
+    pub(super) fn on_last_number(&mut self, from: NodeId, last: Version, is_final: bool) {
+        if let Some(clients) = &mut self.clients {
+            clients.publishers.on_last_number(from, last, is_final, &mut self.site);
+        }
     }
 
     /// Reports this node as not ready, so that clients turn to another before it stops.
@@ -105,6 +133,7 @@ impl Node {
         };
         clients.registry.set_status(status, &mut self.site);
         clients.registry.advance(&mut self.site);
+        clients.publishers.advance(&mut self.site);
         let statuses = self.statuses(&clients.registry);
         let endpoints = statuses.iter().map(|(id, status)| Endpoint {
             id: *id,

@@ -6,6 +6,7 @@ use crate::base::features;
 use crate::base::id::NodeId;
 use crate::base::time::Time;
 use crate::cluster::LivenessView;
+use crate::consistent::pubsub;
 use crate::gossip::Output;
 use crate::gossip::liveness::Liveness;
 use crate::gossip::member::{Load, Usage};
@@ -37,6 +38,7 @@ impl Node {
         self.gossip_to_world();
         if up {
             self.boots.greet(node, &mut self.site);
+            pubsub::greet(node, &mut self.site);
             self.anti_entropy.on_peer_up(node, &mut self.site);
         } else {
             self.site.step_aside.on_disconnected(node, self.site.now.time);

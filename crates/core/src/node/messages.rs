@@ -169,6 +169,8 @@ impl Node {
             // No bundle holds another, and only the cluster group sends its RPCs in this form.
             Message::Bundle(_) | Message::Raft(..) => {}
             Message::Consistent(ConsistentMessage::Lagging) => self.on_lag(from, Lag::Outbound),
+            Message::Consistent(ConsistentMessage::Numbered(version, it)) => self.on_numbered(from, version, it),
+            Message::Consistent(ConsistentMessage::LastNumber(last, ends)) => self.on_last_number(from, last, ends),
             Message::Consistent(message) => self.consistent.on_message(from, message, &mut self.site),
             Message::Presence(RegistryMessage::AskRoom) => self.on_room_asked(from),
             Message::Presence(RegistryMessage::Room(room)) => self.bulk.on_room(from, room, self.site.now.time),

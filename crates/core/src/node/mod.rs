@@ -49,7 +49,7 @@ use crate::base::map::FastMap;
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::{HlcClock, Now, Time};
 use crate::cluster::ring::Ring;
-use crate::consistent::{self, Groups};
+use crate::consistent::{Groups, pubsub};
 use crate::gossip::Gossip;
 use crate::gossip::member::Usage;
 use crate::metadata::group::Group;
@@ -63,6 +63,7 @@ use crate::node::comparisons::Comparisons;
 use crate::node::recovery::Giving;
 use crate::node::step_aside::RoleChanges;
 use crate::node::turn::WaitingCommand;
+use crate::protocol::consistent::Publication;
 use crate::protocol::effect::{Effect, Input, Outbox};
 use crate::protocol::message::{self, Message, Refusal, WriteReply};
 use crate::recovery::boot::Boots;
@@ -254,7 +255,9 @@ impl Node {
             Input::Propose(command) => self.group.propose(*command, &mut self.site),
             Input::Leave => self.on_leave(),
             Input::Abandon(request) => self.consistent.abandon(request, &mut self.site),
-            Input::Publish { channel, message } => consistent::publish(channel, message, &mut self.site),
+            Input::Publish { channel, message } => {
+                pubsub::publish(Publication::plain(channel, message), &mut self.site)
+            }
             Input::Presence(changes) => self.on_own_registry_changes(changes),
             Input::Withdraw => self.withdraw(),
             Input::CheckClients => self.check_clients_now(),

@@ -20,12 +20,12 @@ pub use self::RegistryMessage as PresenceMessage;
 /// A key of a node's table, and its new value. `None` removes the key.
 pub type Change = (Bytes, Option<Bytes>);
 
-/// One state of a node's table and status.
+/// One state of a node's table and status, or one of the messages that it has published.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Version {
     /// A random number, drawn when the node starts.
     pub run: u64,
-    /// How many `RegistryMessage::Changes` the node has sent since it started.
+    /// How many `RegistryMessage::Changes`, or published messages, the node has sent since it started.
     pub number: u64,
 }
 

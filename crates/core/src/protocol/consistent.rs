@@ -11,15 +11,16 @@ use torc_txn::groups::Redirect;
 use torc_txn::{CallId, Job, Replies};
 
 use crate::base::cursor::{Cursor, Malformed};
-use crate::base::id::GroupId;
+use crate::base::id::{BucketId, GroupId};
 use crate::base::packed::{Packed, enums, structs};
+use crate::protocol::client_registry::Version;
 use crate::protocol::message::Urgency;
 use crate::raft::{self, MemberId, Position, Start};
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ConsistentMessage {
     Group(GroupId, Box<GroupMessage>),
-    /// A channel, and a message for its subscribers.
+    /// A channel, and a message for its subscribers, until the upgrade to 0.6.0 is final.
     Published(Bytes, Bytes),
     /// Tells the receiver that its link to the sender lags: bytes arrive, but recent messages wait behind older ones.
     /// It concerns all groups. Needs [`SPLIT_RECOVERY`](crate::base::features::SPLIT_RECOVERY).
@@ -27,6 +28,41 @@ pub enum ConsistentMessage {
     /// The groups in which the sender is still quiescent, each with its era and last entry. Leaders tell their
     /// followers, and followers their leaders. Needs [`UPKEEP`](crate::base::features::UPKEEP).
     Quiescent(Vec<(GroupId, u64, Position)>),
+    /// A message for subscribers, with its number among those of the sender. Needs
+    /// [`RELEASE_0_6`](crate::base::features::RELEASE_0_6), as does the next.
+    Numbered(Version, Publication),
+    /// The number of the sender's last message for subscribers, and whether the sender stops after it.
+    LastNumber(Version, bool),
+}
+
+/// A message for the subscribers of a channel.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Publication {
+    pub channel: Bytes,
+    pub message: Bytes,
+    /// The bucket whose job has published it, if that is known.
+    pub bucket: Option<BucketId>,
+}
+
+impl Publication {
+    /// A message that names no bucket.
+    #[must_use]
+    pub fn plain(channel: Bytes, message: Bytes) -> Self {
+        Self {
+            channel,
+            message,
+            bucket: None,
+        }
+    }
+
+    /// A message that a job of this bucket has published.
+    pub(crate) fn of_job(bucket: BucketId, channel: Bytes, message: Bytes) -> Self {
+        Self {
+            channel,
+            message,
+            bucket: Some(bucket),
+        }
+    }
 }
 
 /// A message about one Raft group.
@@ -217,7 +253,8 @@ impl ConsistentMessage {
     pub fn urgency(&self) -> Urgency {
         let message = match self {
             Self::Group(_, message) => message,
-            Self::Published(..) => return Urgency::Client,
+            // The last number must not overtake the messages that it counts.
+            Self::Published(..) | Self::Numbered(..) | Self::LastNumber(..) => return Urgency::Client,
             Self::Lagging | Self::Quiescent(_) => return Urgency::Control,
         };
         match **message {
@@ -240,6 +277,7 @@ structs! {
     CallRequest { call job left_ms wait_ms waited_ms }
     Pull { era nonce start end at_least }
     Pulled { records end at_most }
+    Publication { channel message bucket }
 }
 
 enums! {
@@ -248,6 +286,8 @@ enums! {
         2 Published { 0 channel 1 message }
         3 Lagging {}
         4 Quiescent { 0 groups }
+        5 Numbered { 0 version 1 publication }
+        6 LastNumber { 0 version 1 is_final }
     }
     GroupMessage {
         1 Raft { 0 header 1 message }
@@ -341,6 +381,22 @@ mod tests {
         time.timeline = 9;
         assert_eq!(to_bytes(1, &time)[..], *b"\x01\x87\x80\x80\x80\x80\x80\x80\x02\x08\x09");
         assert_eq!(from_bytes(1, &to_bytes(1, &time)), Some(time));
+    }
+
+    #[test]
+    fn numbered_messages_have_these_bytes_for_ever() {
+        let version = Version { run: 7, number: 2 };
+        let publication = Publication::of_job(BucketId(3), "c".into(), "m".into());
+        for (message, bytes) in [
+            (
+                ConsistentMessage::Numbered(version, publication),
+                &b"\x01\x05\x07\x02\x01c\x01m\x01\x03"[..],
+            ),
+            (ConsistentMessage::LastNumber(version, true), b"\x01\x06\x07\x02\x01"),
+        ] {
+            assert_eq!(to_bytes(1, &message)[..], *bytes);
+            assert_eq!(from_bytes(1, bytes), Some(message));
+        }
     }
 
     #[test]

@@ -17,6 +17,7 @@ use crate::model::command::Request;
 use crate::model::outcome::Outcome;
 use crate::model::storage::{StoreHealth, StoreOp, StoreReply};
 use crate::protocol::client_registry::{self, Topology};
+use crate::protocol::consistent::Publication;
 use crate::protocol::message::Envelope;
 use crate::protocol::work::{PaceChange, Work};
 
@@ -114,7 +115,9 @@ pub enum Effect {
     /// done.
     Reconnect { node: NodeId },
     /// A message for the subscribers at this node.
-    Published { channel: Bytes, message: Bytes },
+    Published(Publication),
+    /// This node may have missed a published message, of any channel. Its subscribers must learn that.
+    MessagesMissed,
     /// Subscriptions or connections at another node have changed.
     Presence(client_registry::Update),
     /// What clients are told about the cluster from now on.

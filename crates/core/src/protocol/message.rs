@@ -23,6 +23,7 @@ use crate::model::read::{AnswerLimit, ReadWant};
 use crate::model::storage::{Generation, Range, Space};
 use crate::model::summary::Summary;
 use crate::protocol::comparison::{Compare, CompareReply};
+use crate::protocol::consistent::ConsistentMessage;
 use crate::protocol::read_batch::{ReadBatch, ReadBatchReply};
 
 /// Whole records with their names.
@@ -90,7 +91,7 @@ pub enum Message {
     /// What the cluster group has decided.
     Cluster(crate::protocol::metadata::ClusterMessage),
     /// Consistent buckets, and messages for subscribers.
-    Consistent(crate::protocol::consistent::ConsistentMessage),
+    Consistent(ConsistentMessage),
     /// Replication of the client registry.
     Presence(crate::protocol::client_registry::RegistryMessage),
 }
@@ -152,6 +153,8 @@ impl Message {
     #[must_use]
     pub(crate) fn is_for_introduced(&self) -> bool {
         match self {
+            // Messages for subscribers don't depend on any disk.
+            Self::Consistent(ConsistentMessage::Numbered(..) | ConsistentMessage::LastNumber(..)) => false,
             Self::Read(_)
             | Self::Compare(_)
             | Self::Write(_)

@@ -69,6 +69,7 @@ use crate::model::keyspace::program::ProgramRunner;
 use crate::model::outcome::Outcome;
 use crate::model::quorum::Replica;
 use crate::model::storage::{Corruption, Generation, Meta, Range, ReplicaState, StoreHealth, StoreOp, StoredHole};
+use crate::protocol::client_registry::Version;
 use crate::protocol::effect::{Effect, Notice, Outbox};
 use crate::protocol::message::{Envelope, Message, Refusal, Refused};
 use crate::site::actor::Stamper;
@@ -157,6 +158,8 @@ pub struct Site {
     pub out_of_service: bool,
     /// The number of this boot.
     pub incarnation: u64,
+    /// The number of the last message that this node has published; `None` unless it serves clients.
+    pub(crate) last_published: Option<Version>,
     /// How fast background work may go.
     pub background: Background,
     /// The Merkle trees of this node's records.
@@ -271,6 +274,7 @@ impl Site {
             health: StoreHealth::default(),
             out_of_service: false,
             incarnation: 0,
+            last_published: None,
             background: Background::default(),
             trees,
             dirty: Vec::new(),

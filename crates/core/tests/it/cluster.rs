@@ -535,7 +535,8 @@ impl Cluster {
                 Effect::Notice(notice) => self.notices.push((id, notice)),
                 Effect::Ring(_)
                 | Effect::Reconnect { .. }
-                | Effect::Published { .. }
+                | Effect::Published(_)
+                | Effect::MessagesMissed
                 | Effect::Presence(_)
                 | Effect::Topology(_) => {}
             }

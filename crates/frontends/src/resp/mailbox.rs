@@ -84,6 +84,10 @@ struct Mail {
     /// Pending invalidations: the keys of each one, or `None` for all keys.
     invalid: Vec<Option<Vec<Bytes>>>,
     invalid_bytes: usize,
+    /// Another connection has redirected its invalidations here.
+    is_redirected_to: bool,
+    /// Each invalidation is one of all keys, and so names none: it may come from a connection of another user.
+    hides_keys: bool,
 }
 
 impl Mailbox {
@@ -106,13 +110,27 @@ impl Mailbox {
     pub(crate) fn invalidate(&self, keys: Option<Vec<Bytes>>) {
         self.put(&self.has_invalid, |mail| {
             mail.invalid_bytes += keys.iter().flatten().map(|key| KEY_BYTES + key.len()).sum::<usize>();
-            if keys.is_none() || mail.invalid_bytes > INVALID_BYTES_MAX {
+            if keys.is_none() || mail.hides_keys || mail.invalid_bytes > INVALID_BYTES_MAX {
                 mail.invalid = vec![None];
                 mail.invalid_bytes = 0;
             } else {
                 mail.invalid.push(keys);
             }
         });
+    }
+
+    /// Notes that another connection sends its invalidations here.
+    pub(crate) fn accept_redirection(&self) {
+        lock(&self.mail).is_redirected_to = true;
+    }
+
+    /// This mailbox's connection, or one that may send invalidations here, has a new user.
+    pub(crate) fn on_new_user(&self) {
+        let mut mail = lock(&self.mail);
+        mail.hides_keys = mail.is_redirected_to;
+        if !mail.invalid.is_empty() {
+            mail.invalid = vec![None];
+        }
     }
 
     fn put(&self, flag: &AtomicBool, change: impl FnOnce(&mut Mail)) {

@@ -37,6 +37,7 @@ pub use host::request::{HostRequest, RemoteCommands};
 pub use host::scope::Scope;
 pub use host::{Activity, Host, ServerFacts, Ticket, UserFacts};
 pub use pubsub::channels::{Channels, SHORT_INBOX_BYTES};
+pub use pubsub::grants::bucket_shown_by;
 pub use runner::RedisPrograms;
 pub use session::shared::Shared;
 pub use statistics::Total;

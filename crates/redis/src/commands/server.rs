@@ -6,7 +6,7 @@ use crate::execution::flags::{FAST, MAY_WRITE, NO_DATA, READ, WRITE};
 use crate::execution::spec::{NONE, Need, Spec, spec};
 use crate::execution::tx::Tx;
 use crate::options::check_flush;
-use crate::protocol::channels::{SHARD_CHANNEL_PREFIX, refusal_of_channel};
+use crate::protocol::channels::{SHARD_CHANNEL_PREFIX, SubscriptionKind, refusal_of_channel, refusal_of_length};
 use crate::protocol::error::{Error, Result};
 use crate::protocol::reply::Reply;
 use crate::protocol::word::Word;
@@ -53,12 +53,12 @@ async fn ping(_: &Tx, words: &[Bytes]) -> Result<Reply> {
     }
 }
 
-/// Answers 0 as the number of receivers: the message goes out after the commit, so nobody has received it yet.
+/// Answers how many subscribers there are now. The message goes out to them after the commit.
 async fn publish(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
-    let prefix = if words[0].is("spublish") {
-        SHARD_CHANNEL_PREFIX
+    let (kind, prefix) = if words[0].is("spublish") {
+        (SubscriptionKind::Shard, SHARD_CHANNEL_PREFIX)
     } else {
-        b""
+        (SubscriptionKind::Channel, &b""[..])
     };
     if let Some(caller) = tx.caller() {
         caller.check_channel(&words[1])?;
@@ -66,7 +66,10 @@ async fn publish(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     if let Some(refusal) = refusal_of_channel(&words[1]) {
         return Err(Error::fixed(refusal));
     }
+    if let Some(refusal) = refusal_of_length(&words[1]) {
+        return Err(Error::new(refusal));
+    }
     // A copy, because a slice would keep the whole record or job that it came from.
     tx.publish([prefix, &words[1]].concat().into(), Bytes::copy_from_slice(&words[2]));
-    Ok(Reply::Integer(0))
+    Ok(Reply::count(tx.receivers(kind, &words[1]).await))
 }

@@ -15,8 +15,12 @@ use crate::execution::command_index::CommandIndex;
 use crate::execution::spec::Spec;
 use crate::interpreter::Interpreter;
 use crate::protocol::caller::Caller;
+use crate::protocol::channels::SubscriptionKind;
 use crate::protocol::error::{Error, Result};
 use crate::protocol::glob::Matching;
+
+/// So many steps of matching a pattern are one unit of work.
+const STEPS_PER_UNIT: usize = 256;
 
 pub(crate) struct Tx {
     records: Rc<torc_txn::Tx>,
@@ -28,6 +32,15 @@ pub(crate) struct Tx {
     /// The running script may add data to a full bucket: it has `allow-oom`, or has written already.
     pub may_exceed_size: Cell<bool>,
     caller: RefCell<Option<Caller>>,
+    /// The count for the job's last message. A loop that publishes to one channel matches the patterns only once.
+    last_receivers: RefCell<Option<Receivers>>,
+}
+
+/// How many subscriptions get a message on a channel.
+struct Receivers {
+    kind: SubscriptionKind,
+    channel: Bytes,
+    count: usize,
 }
 
 impl Deref for Tx {
@@ -51,7 +64,24 @@ impl Tx {
             is_single_command: Cell::new(false),
             may_exceed_size: Cell::new(false),
             caller: RefCell::new(None),
+            last_receivers: RefCell::new(None),
         }
+    }
+
+    /// How many subscriptions at all nodes get a message on this channel.
+    pub(crate) async fn receivers(&self, kind: SubscriptionKind, channel: &Bytes) -> usize {
+        if let Some(last) = &*self.last_receivers.borrow()
+            && (last.kind, &last.channel) == (kind, channel)
+        {
+            return last.count;
+        }
+        let mut steps = 0;
+        let node = self.interpreter().and_then(Interpreter::node);
+        let count = node.map_or(0, |node| node.receivers(kind, channel, &mut steps));
+        let channel = Bytes::copy_from_slice(channel);
+        self.last_receivers.replace(Some(Receivers { kind, channel, count }));
+        self.work(steps / STEPS_PER_UNIT).await;
+        count
     }
 
     pub(crate) fn interpreter(&self) -> Option<&dyn Interpreter> {
@@ -108,7 +138,6 @@ impl Tx {
 
     /// Matches a glob pattern, and lets the job pause while a long match is under way.
     pub(crate) async fn matches(&self, pattern: &[u8], text: &[u8]) -> bool {
-        const STEPS_PER_UNIT: usize = 256;
         let mut matching = Matching::default();
         loop {
             let mut steps = PAUSE_WORK * STEPS_PER_UNIT;

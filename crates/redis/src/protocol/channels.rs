@@ -11,6 +11,9 @@ pub enum SubscriptionKind {
     Shard,
 }
 
+/// The longest channel or pattern that a client may name.
+pub const CHANNEL_BYTES_MAX: usize = 1_024;
+
 /// SPUBLISH puts this before its channel, because shard channels are separate from the others.
 pub const SHARD_CHANNEL_PREFIX: &[u8] = b"\xffshard\xff";
 
@@ -52,4 +55,20 @@ pub fn refusal_of_channel(channel: &[u8]) -> Option<&'static str> {
         return Some("ERR this channel is for messages between nodes; publish to another one");
     }
     is_sentinel_channel(channel).then_some(SENTINEL_CHANNEL_REFUSAL)
+}
+
+/// The error for a channel or pattern that is too long; `None` if it is not.
+pub fn refusal_of_length(name: &[u8]) -> Option<String> {
+    let bytes = name.len();
+    (bytes > CHANNEL_BYTES_MAX)
+        .then(|| format!("TOOLARGE the channel or pattern has {bytes} bytes; {CHANNEL_BYTES_MAX} are allowed"))
+}
+
+/// The database whose keyspace notifications a channel or pattern stands for, as in `__keyspace@3__:cart` and
+/// `__keyevent@3__:*`. Such a channel or its messages show the names of keys.
+pub fn database_of_channel(name: &[u8]) -> Option<u64> {
+    let rest = (name.strip_prefix(b"__keyspace@")).or_else(|| name.strip_prefix(b"__keyevent@"))?;
+    let (number, rest) = rest.split_at(rest.iter().position(|byte| !byte.is_ascii_digit())?);
+    let number = std::str::from_utf8(number).ok()?.parse().ok()?;
+    rest.starts_with(b"__:").then_some(number)
 }

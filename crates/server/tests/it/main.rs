@@ -62,6 +62,7 @@ mod redis_discovery;
 mod redis_grants;
 mod redis_jobs;
 mod redis_sizes;
+mod redis_subscribers;
 mod redis_tools;
 mod redis_waits;
 mod releases;

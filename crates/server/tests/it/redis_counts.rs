@@ -36,6 +36,13 @@ fn subscribers_and_connections_of_all_nodes_are_counted_while_they_are_there() {
     assert!(!asker.call("CLIENT LIST").text().contains("name=worker2"));
     cluster[2].start();
     cluster[2].await_ready();
+    // The crash may have cost messages, so the other nodes close their subscribers.
+    await_answer(&mut asker, "PUBLISH news x", "0");
+    let _clients = ["SUBSCRIBE news", "PSUBSCRIBE n*"].map(|command| {
+        let mut client = cluster[1].resp();
+        client.call(command);
+        client
+    });
     await_answer(&mut cluster[2].resp(), "PUBLISH news x", "2");
 }
 

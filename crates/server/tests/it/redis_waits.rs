@@ -185,20 +185,20 @@ fn messages_that_have_waited_for_too_much_matching_reach_channels_without_it() {
     for pattern in [format!("*{slow}b*"), format!("*{slow}c*"), "a*".to_owned()] {
         of_patterns.call(&format!("PSUBSCRIBE {pattern}"));
     }
-    for listener in [&mut of_patterns, &mut of_channel] {
-        listener.call("SUBSCRIBE news");
-    }
+    of_channel.call("SUBSCRIBE news");
     let script =
         format!("for i = 1, {COUNT} do redis.call('publish', ARGV[1], '') end redis.call('publish', 'news', 'hi')");
     let published = cluster[0]
         .database(1)
         .try_call(&[b"EVAL", script.as_bytes(), b"0", &[b'a'; 1_024]]);
     assert_eq!(published.expect("a reply"), Reply::Nil);
-    let news = words("message news hi");
-    assert_eq!(of_channel.reply().expect("a message"), news);
-    let heard = std::iter::repeat_with(|| of_patterns.reply().expect("a message"));
-    let matched = heard.take_while(|message| *message != news).count();
-    assert!((1..COUNT / 10).contains(&matched), "{matched}");
+    assert_eq!(of_channel.reply().expect("a message"), words("message news hi"));
+    // The subscriber of the patterns has missed the rest, and learns that.
+    let matched = std::iter::from_fn(|| of_patterns.reply().ok()).count();
+    assert!(matched < COUNT / 10, "{matched}");
+    eventually("it is closed", Duration::from_secs(20), || {
+        cluster[0].resp().call("PUBSUB NUMPAT") == Reply::Integer(0)
+    });
 }
 
 /// A node with 100 subscribers of `c`. After one long message each is closed in its turn, because it would hold too
@@ -305,4 +305,46 @@ fn subscribers_that_do_not_read_hold_up_no_other() {
     };
     let waits = [(); 11].map(|()| ticks_to_reply());
     assert!(waits[1..].iter().sum::<usize>() < 50, "{waits:?}");
+}
+
+/// A worker waited in the old bucket until its timeout, and what was pipelined behind it then ran there.
+#[test]
+#[ignore = "takes seconds: cargo xtask ci tests"]
+fn blocked_commands_and_watches_follow_their_database_to_another_bucket() {
+    let cluster = Cluster::start(&Settings {
+        nodes: 1,
+        top: "shards = 2",
+        ..Settings::default()
+    });
+    let node = &cluster[0];
+    cluster.make_bucket("split", r#"{"mode":"consistent","groups":2}"#);
+    cluster.make_bucket("loose", r#"{"mode":"available","conflict":"lww"}"#);
+    let set_database = |bucket: &str| {
+        let body = format!(r#"{{"1": "{bucket}"}}"#);
+        node.ask("POST", "/v1/cluster/databases", &[], body.as_bytes())
+            .expect(204);
+    };
+    let mut producer = node.database(1);
+    let mut watcher = node.database(1);
+    for (bucket, wait, push, expected) in [
+        ("split", "BLMOVE a done LEFT RIGHT 0", "RPUSH a job", "job"),
+        ("strong", "BLPOP b c d e 0", "RPUSH c job", "c job"),
+        ("split", "BZPOPMIN z 0", "ZADD z 1 job", "z job 1"),
+        ("strong", "XREAD BLOCK 0 STREAMS s $", "XADD s 1-1 f v", "s 1-1 f v"),
+    ] {
+        producer.insist(&[b"DBSIZE"]);
+        assert_eq!(watcher.call("WATCH k"), Reply::ok());
+        let mut worker = blocked(node, &format!("{wait}\r\nSET behind {bucket}"));
+        set_database(bucket);
+        producer.call(push);
+        assert_eq!(worker.reply().expect("an element").text(), expected);
+        assert_eq!(worker.reply().expect("a reply"), Reply::ok());
+        assert_eq!(producer.call("GETDEL behind").text(), bucket);
+        let replies = ["WATCH other", "MULTI", "SET k v", "EXEC"].map(|command| watcher.call(command).text());
+        assert_eq!(replies, ["OK", "OK", "QUEUED", "nil"]);
+    }
+    let mut worker = blocked(node, "BLPOP empty 0");
+    set_database("loose");
+    let refusal = worker.reply().expect("a refusal").text();
+    assert!(refusal.starts_with("WRONGMODE 'blpop'"), "{refusal}");
 }

@@ -34,6 +34,7 @@ mod outlines;
 mod paced_groups;
 mod pacing;
 mod programs;
+mod pubsub;
 mod rebuilds;
 mod redis_port;
 mod relays;
@@ -220,6 +221,9 @@ const SCENARIOS: &[(&str, Scenario)] = named![
     programs::a_transaction_needs_more_than_it_has_read,
     programs::all_nodes_redeem_one_code,
     programs::two_data_centres_drain_a_counter,
+    pubsub::a_leader_is_deposed_before_it_publishes,
+    pubsub::a_publisher_goes,
+    pubsub::messages_are_lost_between_nodes,
     rebuilds::a_record_is_damaged_between_two_sources,
     rebuilds::the_only_complete_replica_is_unreadable,
     redis_port::a_database_is_first_used_on_slow_disks,

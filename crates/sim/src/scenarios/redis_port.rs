@@ -18,8 +18,8 @@ use crate::world::disk::SyncMode;
 use crate::world::lifecycle::Death;
 
 /// Two of the hosts are no replicas of the bucket.
-const NODES: usize = 5;
-const STRONG: BucketId = BucketId(1);
+pub(super) const NODES: usize = 5;
+pub(super) const STRONG: BucketId = BucketId(1);
 
 /// A cluster, and the bucket that database 5 will get.
 fn with_unused_database(seed: u64) -> (Fixture, BucketId) {
@@ -170,7 +170,7 @@ pub(crate) fn the_primary_dies(seed: u64) {
     assert!(primaries(&fixture).all(|named| named.is_some_and(|named| named != id(next))));
 }
 
-fn serving(seed: u64) -> Fixture {
+pub(super) fn serving(seed: u64) -> Fixture {
     let mut fixture = Fixture::with_bucket(seed, NODES, Bucket::consistent(STRONG, "strong"));
     (0..NODES).for_each(|host| fixture.world.serve_clients(host));
     fixture.pass_ms(2_000);
@@ -202,7 +202,7 @@ fn primaries(fixture: &Fixture) -> impl Iterator<Item = Option<NodeId>> {
 }
 
 #[track_caller]
-fn until_all_name_the_leader(fixture: &mut Fixture) -> usize {
+pub(super) fn until_all_name_the_leader(fixture: &mut Fixture) -> usize {
     let leader = |fixture: &Fixture| {
         let leads = |host: &usize| {
             let copy = fixture.world.hosts[*host]

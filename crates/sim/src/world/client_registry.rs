@@ -1,5 +1,5 @@
-//! What a server keeps for its Redis port: the topology (where to send clients), and each peer's registry of its
-//! clients' subscriptions.
+//! What a server keeps for its Redis port: the topology (where to send clients), each peer's registry of its
+//! clients' subscriptions, and what a subscriber has heard.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,9 +21,19 @@ pub(crate) struct ClientFacts {
     pub topology: Arc<Topology>,
     /// The registry of each of its peers.
     pub tables: BTreeMap<NodeId, Table>,
+    /// The messages that a subscriber has got, until it was disconnected.
+    pub heard: Vec<Bytes>,
+    /// The node has disconnected its subscribers, because it may have missed a message.
+    pub has_missed: bool,
 }
 
 impl ClientFacts {
+    pub(super) fn on_published(&mut self, message: Bytes) {
+        if !self.has_missed {
+            self.heard.push(message);
+        }
+    }
+
     pub(super) fn on_update(&mut self, update: Update) {
         let table = self.tables.entry(update.node).or_default();
         if update.is_reset {
@@ -39,6 +49,15 @@ impl ClientFacts {
 }
 
 impl World {
+    /// A running host tells its peers that it publishes no more, as a server does just before it stops.
+    pub(crate) fn stop_publishing(&mut self, host: usize) {
+        let now = self.hosts[host].clock.now(self.now_us);
+        let mut out = Outbox::new();
+        let node = self.hosts[host].node.as_mut().expect("it runs");
+        node.stop_publishing(now, &mut out);
+        self.perform(host, out);
+    }
+
     /// A running host begins to serve clients, as a server does when it starts.
     pub(crate) fn serve_clients(&mut self, host: usize) {
         let now = self.hosts[host].clock.now(self.now_us);

@@ -464,7 +464,8 @@ impl World {
                     );
                     self.observations.push(Observation::Replied(request, outcome));
                 }
-                Effect::Published { .. } => {}
+                Effect::Published(it) => self.hosts[host].client_facts.on_published(it.message),
+                Effect::MessagesMissed => self.hosts[host].client_facts.has_missed = true,
                 Effect::Presence(update) => self.hosts[host].client_facts.on_update(update),
                 Effect::Topology(topology) => self.hosts[host].client_facts.topology = topology,
                 Effect::Reconnect { node } => {

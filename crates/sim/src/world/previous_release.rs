@@ -82,6 +82,9 @@ fn needed_feature(message: &Message) -> Option<u64> {
         Message::Consistent(ConsistentMessage::Group(_, message)) if tells_of_outages(message) => {
             Some(features::RELEASE_0_6)
         }
+        Message::Consistent(ConsistentMessage::Numbered(..) | ConsistentMessage::LastNumber(..)) => {
+            Some(features::RELEASE_0_6)
+        }
         Message::ReadBatch(_) => Some(features::READ_BATCHES),
         Message::WriteBatch(_) => Some(features::WRITE_BATCHES),
         Message::Consistent(ConsistentMessage::Lagging) => Some(features::SPLIT_RECOVERY),

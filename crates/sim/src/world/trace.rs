@@ -151,7 +151,7 @@ fn digest_of_effect(effect: &Effect) -> u64 {
         Effect::Reply { request, .. } => 13 ^ (request.0 << 8),
         Effect::Notice(_) => 14,
         Effect::Ring(ring) => 16 ^ (ring.epoch().number << 8),
-        Effect::Published { .. } | Effect::Presence(_) | Effect::Topology(_) => 31,
+        Effect::Published(_) | Effect::MessagesMissed | Effect::Presence(_) | Effect::Topology(_) => 31,
         Effect::Reconnect { node } => 15 ^ (u64::from(node.0) << 8),
     }
 }

@@ -54,6 +54,8 @@ pub enum Report {
     Answer(Replies),
     /// The job has published a message: the channel, and the message.
     Published(Bytes, Bytes),
+    /// The job has messages, which are not published because nobody knows whether it has committed.
+    Unpublished,
     /// The group should be split at this slot.
     Median(u16),
     /// No split would help: this slot has nearly all of the group's bytes.

@@ -11,7 +11,7 @@ use crate::consistent::group::BucketGroup;
 use crate::consistent::group::member::GroupMember;
 use crate::consistent::group_messages::send_about_group;
 use crate::consistent::pubsub::publish_from_job;
-use crate::protocol::consistent::GroupMessage;
+use crate::protocol::consistent::{GroupMessage, Publication};
 use crate::site::Site;
 
 impl BucketGroup {
@@ -48,7 +48,7 @@ impl BucketGroup {
         while let Some(round) = service.take_round(raft_log) {
             self.jobs.extend(round.jobs);
             for (channel, message) in round.published {
-                publish_from_job(channel, message, site);
+                publish_from_job(Publication::of_job(raft_log.bucket(), channel, message), site);
             }
             let mut by_node: BTreeMap<NodeId, Vec<_>> = BTreeMap::new();
             for (node, call, answer) in round.answers {

@@ -535,6 +535,11 @@ impl Service {
         self.rounds.push_back(round);
     }
 
+    /// True if messages wait for their round to be committed.
+    pub(crate) fn has_unpublished(&self) -> bool {
+        self.rounds.iter().any(|round| !round.published.is_empty())
+    }
+
     /// The next round whose answers may be sent.
     pub(crate) fn take_round(&mut self, raft_log: &RaftLog) -> Option<Round> {
         if active(Mutant::FollowUpBeforeCommit) && !self.gathering.jobs.is_empty() {

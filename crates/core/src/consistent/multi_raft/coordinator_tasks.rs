@@ -19,10 +19,11 @@ use crate::consistent::calls::{self, Request};
 use crate::consistent::job_context::bucket_context;
 use crate::consistent::multi_raft::Groups;
 use crate::consistent::placement::{has_majority, part_of};
-use crate::consistent::pubsub::publish_from_job;
+use crate::consistent::pubsub::{publish_from_job, report_unpublished};
 use crate::model::bucket::language_of;
 use crate::model::command::LeaderWait;
 use crate::model::outcome::{Answered, Cause, Certainty, Failure, Outcome};
+use crate::protocol::consistent::Publication;
 use crate::site::Site;
 use crate::site::local::Origin;
 
@@ -125,6 +126,12 @@ impl CoordinatorTasks {
             due: now,
         };
         self.running.insert(self.last_id, running);
+    }
+
+    /// True if some client's job may have taken effect, and is not answered yet.
+    pub(super) fn is_any_in_doubt(&self) -> bool {
+        let mut clients = self.running.values().filter_map(|running| running.client.as_ref());
+        clients.any(|client| client.is_in_doubt)
     }
 
     fn wake_at(&mut self, id: u64, due: Time) {
@@ -347,7 +354,10 @@ impl Groups {
                 };
                 self.tasks.answer(id, Outcome::Replies(replies, answered), site);
             }
-            (Report::Published(channel, message), _) => publish_from_job(channel, message, site),
+            (Report::Published(channel, message), _) => {
+                publish_from_job(Publication::of_job(bucket, channel, message), site);
+            }
+            (Report::Unpublished, _) => report_unpublished(site),
             (Report::Median(first), Some(&BackgroundTask::Measure(group))) => {
                 self.splits.on_median(group);
                 self.proposals.push(cluster::Command::Split { group, first });

@@ -46,7 +46,8 @@ use crate::consistent::records;
 use crate::consistent::settings::Settings;
 use crate::model::key::RecordKey;
 use crate::model::storage::{CachedRecords, GroupLog, StoreReply};
-use crate::protocol::consistent::ConsistentMessage;
+use crate::protocol::consistent::{ConsistentMessage, Publication};
+use crate::protocol::effect::Effect;
 use crate::site::Site;
 
 /// The consistent buckets that this node replicates or calls.
@@ -158,8 +159,14 @@ impl Groups {
                 must_yield: !self.starved.is_empty() && self.served != Some(id),
             };
         }
+        let publishing = group.serving().filter(|service| service.has_unpublished());
+        let publishing_term = publishing.map(|service| service.term);
         let result = event(group, site);
         group.advance(&self.settings, storage, site);
+        // The next leader may commit the entries of a service that has ended, but knows nothing of their messages.
+        if publishing_term.is_some_and(|term| group.serving().is_none_or(|service| service.term != term)) {
+            pubsub::report_unpublished(site);
+        }
         group.held = group.member.as_ref().map(GroupMember::held).unwrap_or_default();
         self.held = others.plus(group.held);
         if !group.is_starved && group.member.as_ref().is_some_and(GroupMember::is_starved) {
@@ -226,6 +233,12 @@ impl Groups {
         self.settings.budget.job_limits(site.routing.ring().cluster())
     }
 
+    /// True if a job that this node has run may yet be committed, and have messages to publish.
+    pub(crate) fn may_publish_later(&self) -> bool {
+        let mut services = self.groups.values().filter_map(BucketGroup::serving);
+        services.any(|service| service.has_unpublished()) || self.tasks.is_any_in_doubt()
+    }
+
     /// The era (which founding of the group it is) and the term, if this node leads a group and serves it.
     #[must_use]
     pub(crate) fn term_led_in(&self, id: GroupId) -> Option<(u64, u64)> {
@@ -238,9 +251,14 @@ impl Groups {
             ConsistentMessage::Group(id, message) if self.groups.contains_key(&id) || part_of(id, site).is_some() => {
                 self.with(id, site, |group, site| group.on_group_message(from, *message, site));
             }
-            ConsistentMessage::Group(..) | ConsistentMessage::Lagging => {}
+            ConsistentMessage::Group(..)
+            | ConsistentMessage::Lagging
+            | ConsistentMessage::Numbered(..)
+            | ConsistentMessage::LastNumber(..) => {}
             ConsistentMessage::Quiescent(groups) => self.on_quiescent(from, groups, site.now.time),
-            ConsistentMessage::Published(channel, message) => pubsub::deliver_locally(channel, message, site),
+            ConsistentMessage::Published(channel, message) => {
+                site.out.push(Effect::Published(Publication::plain(channel, message)));
+            }
         }
     }
 

@@ -46,10 +46,11 @@ pub(crate) fn authenticate(call: &mut Call<'_>, user: Option<&[u8]>, key: &[u8])
     let fits = call.host.authenticate(user, key);
     let session = &mut *call.session;
     let identity = call.host.identity();
-    if let Some(tracking) = session.tracking.as_mut()
-        && (&identity.user, &identity.rights) != (&before.user, &before.rights)
-    {
-        tracking.begin_anew();
+    if (&identity.user, &identity.rights) != (&before.user, &before.rights) {
+        session.mailbox.on_new_user();
+        if let Some(tracking) = session.tracking.as_mut() {
+            tracking.begin_anew();
+        }
     }
     // If the new user may not keep the subscriptions, the connection is closed: the client could not tell that some had
     // ended.

@@ -4,18 +4,24 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use torc_core::access::Need;
-use torc_redis::{SHARD_CHANNEL_PREFIX, refusal_of_channel};
+use torc_redis::{SHARD_CHANNEL_PREFIX, refusal_of_channel, refusal_of_length};
 
 use crate::resp::access;
 use crate::resp::commands::call::{Call, CommandPlan};
 use crate::resp::matcher::keep_matching;
-use crate::resp::pubsub::channels::{NAME_BYTES_MAX, SubscriptionKind, VISIT_STEPS};
+use crate::resp::pubsub::channels::{SubscriptionKind, VISIT_STEPS};
+use crate::resp::pubsub::grants::{bucket_shown_by, may_hear};
 use crate::resp::pubsub::subscriber::Subscriber;
 use crate::resp::wire::refused::Refused;
 
 /// `SUBSCRIBE channel …`, `PSUBSCRIBE pattern …`, `SSUBSCRIBE channel …`: all of them, or none.
 pub(crate) fn subscribe(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
-    call.args.words().try_for_each(check_name)?;
+    for name in call.args.words().skip(1) {
+        check_name(name)?;
+        if let Some(bucket) = bucket_shown_by(name, None, call.host.catalog()) {
+            call.need(Need::Read(&bucket))?;
+        }
+    }
     with_subscriber(call, |call, subscriber, kind| {
         let mut added = Vec::new();
         for name in call.args.words().skip(1) {
@@ -91,13 +97,7 @@ fn confirm(call: &mut Call<'_>, subscriber: &Subscriber, kind: SubscriptionKind,
 }
 
 fn check_name(name: &[u8]) -> Result<(), Refused> {
-    if name.len() <= NAME_BYTES_MAX {
-        return Ok(());
-    }
-    Err(Refused::of(format!(
-        "TOOLARGE the channel or pattern has {} bytes; {NAME_BYTES_MAX} are allowed",
-        name.len()
-    )))
+    refusal_of_length(name).map_or(Ok(()), |refusal| Err(Refused::of(refusal)))
 }
 
 /// `PUBLISH channel message`, `SPUBLISH channel message`
@@ -117,14 +117,15 @@ pub(crate) fn publish(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
             "BUSY messages come faster than the node passes them on; send it again in a moment",
         ));
     }
-    let delivered = call.session.channels.deliver(&channel, call.args.at(2));
+    let bucket = bucket_shown_by(&channel, None, call.host.catalog());
+    let delivered = call
+        .session
+        .channels
+        .deliver(&channel, call.args.at(2), bucket.as_ref());
     call.session.steps += call.session.channels.delivery_steps(delivered.visited);
     call.session.lead_bytes += delivered.lead_bytes;
     let registry = &call.session.channels.roster;
-    let mut elsewhere = registry.subscribers(kind, name);
-    if kind == SubscriptionKind::Channel {
-        elsewhere += registry.matching(name, &mut call.session.steps);
-    }
+    let elsewhere = registry.receivers(kind, name, &mut call.session.steps);
     call.reply.integer((delivered.subscribers + elsewhere) as i64);
     Ok(CommandPlan::Replied)
 }
@@ -140,12 +141,16 @@ pub(crate) fn pubsub(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     };
     let channels = &call.session.channels;
     let host = &*call.host;
+    let is_shown = |name: &[u8]| {
+        let bucket = bucket_shown_by(name, None, host.catalog());
+        may_hear(&host.identity().rights, name, bucket.as_deref())
+    };
     match (subcommand.as_slice(), call.args.len()) {
         (b"channels" | b"shardchannels", 2 | 3) => {
             let mut names = channels.names(kind);
             let pattern = call.args.words().nth(2).unwrap_or(b"*");
             call.session.steps += names.len() * VISIT_STEPS;
-            names.retain(|name| access::has(host, Need::Subscribe(name)));
+            names.retain(|name| is_shown(name));
             keep_matching(&mut names, |name| name, &[pattern], &mut call.session.steps).map_err(Refused::of)?;
             call.reply.array(names.len());
             for name in &names {
@@ -156,8 +161,7 @@ pub(crate) fn pubsub(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
             call.reply.array((words - 2) * 2);
             for name in call.args.words().skip(2) {
                 call.reply.bulk(name);
-                let is_granted = access::has(host, Need::Subscribe(name));
-                call.reply.integer(if is_granted {
+                call.reply.integer(if is_shown(name) {
                     channels.subscribers(kind, name) as i64
                 } else {
                     0

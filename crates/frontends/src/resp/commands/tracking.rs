@@ -75,6 +75,9 @@ pub(super) fn tracking(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
         return Err(call.needs_agreement("client tracking bcast"));
     }
     let session = &mut *call.session;
+    if !Arc::ptr_eq(&mailbox, &session.mailbox) {
+        mailbox.accept_redirection();
+    }
     let tracking = session.tracking.get_or_insert_with(|| {
         Box::new(Tracking::new(
             TrackingOptions::default(),

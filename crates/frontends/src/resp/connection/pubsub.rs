@@ -2,6 +2,8 @@
 
 use std::task::Waker;
 
+use torc_core::access::Rights;
+
 use super::Connection;
 use crate::resp::pubsub::subscriber::Subscriber;
 use crate::resp::wire::writer::Writer;
@@ -15,6 +17,13 @@ impl Connection {
     #[must_use]
     pub fn is_subscribed(&self) -> bool {
         self.session.subscriber.is_some()
+    }
+
+    /// Lets the subscriptions get the messages that these rights cover, after the client's user has gained grants.
+    pub fn follow_grants(&self, rights: &Rights) {
+        if let Some(subscriber) = &self.session.subscriber {
+            subscriber.set_rights(rights.clone());
+        }
     }
 
     /// The bytes of the messages that could be written now.
@@ -41,7 +50,8 @@ impl Connection {
         self.has_more_messages
     }
 
-    /// Registers `waker` for the next message. Returns false if the client reads too slowly and must be disconnected.
+    /// Registers `waker` for the next message. Returns false if the client must be disconnected, because it reads too
+    /// slowly or has missed a message.
     #[must_use]
     pub fn listen(&mut self, waker: &Waker) -> bool {
         // A closing connection drops its subscriptions: its last replies may take for ever, and no message will be

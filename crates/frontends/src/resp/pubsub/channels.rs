@@ -5,13 +5,13 @@
 //!
 //! The lines of MONITOR travel as messages too, so the same bounds hold for them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 pub(crate) use torc_redis::SubscriptionKind;
-use torc_redis::{SHARD_CHANNEL_PREFIX, glob};
+use torc_redis::{SHARD_CHANNEL_PREFIX, glob, is_sentinel_channel};
 
 use crate::resp::matcher::MATCH_STEPS_MAX;
 use crate::resp::pubsub::registry::SubscriptionRegistry;
@@ -19,7 +19,11 @@ use crate::resp::pubsub::subscriber::{Content, Inbox, Message};
 use crate::resp::wire::refused::Refused;
 
 /// Longest channel or pattern.
-pub(crate) const NAME_BYTES_MAX: usize = 1_024;
+pub(crate) const NAME_BYTES_MAX: usize = torc_redis::CHANNEL_BYTES_MAX;
+/// The longest channel of a message. That of a keyspace notification has a prefix and a key.
+const DELIVERED_BYTES_MAX: usize = 32 + torc_txn::limits::KEY_BYTES_MAX;
+/// The channel on which a client gets the invalidations of CLIENT TRACKING.
+const INVALIDATIONS_CHANNEL: &[u8] = b"__redis__:invalidate";
 /// Visiting a pattern, a channel or a subscriber counts as this many steps of matching.
 pub(crate) const VISIT_STEPS: usize = 64;
 /// The steps that trying a pattern takes beside its bytes.
@@ -75,6 +79,10 @@ struct Table {
     patterns_weight: usize,
     /// The total bytes of all messages delivered so far. Its value at a message's delivery tells the message's age.
     position: u64,
+    /// The channels whose subscribers have all missed a message. This and the next spare a flood of dropped messages
+    /// from visiting the same subscribers again and again. A new subscription resets them.
+    missed_channels: BTreeSet<Box<[u8]>>,
+    have_patterns_missed: bool,
 }
 
 impl Channels {
@@ -103,9 +111,10 @@ impl Channels {
         self.unread.load(Ordering::Relaxed)
     }
 
-    /// Gives a message to this node's subscribers.
-    pub fn deliver(&self, channel: &[u8], text: &[u8]) -> Delivered {
-        self.deliver_within(channel, text, &mut { usize::MAX })
+    /// Gives a message to this node's subscribers. If it shows the keys of a `bucket`, they must have the right to read
+    /// that.
+    pub fn deliver(&self, channel: &[u8], text: &[u8], bucket: Option<&Arc<str>>) -> Delivered {
+        self.deliver_within(channel, text, bucket, &mut { usize::MAX })
     }
 
     /// Delivers one of Sentinel's events. Patterns get it only in a cluster that is used through Sentinel: an
@@ -116,17 +125,19 @@ impl Channels {
         } else {
             0
         };
-        self.deliver_within(channel, text, &mut steps);
+        self.deliver_within(channel, text, None, &mut steps);
     }
 
     /// As [`Self::deliver`], but matching patterns uses up `steps`, and no pattern is tried once they run out.
-    pub fn deliver_within(&self, channel: &[u8], text: &[u8], steps: &mut usize) -> Delivered {
-        let (kind, channel) = channel
-            .strip_prefix(SHARD_CHANNEL_PREFIX)
-            .map_or((SubscriptionKind::Channel, channel), |name| {
-                (SubscriptionKind::Shard, name)
-            });
-        if channel.len() > NAME_BYTES_MAX {
+    pub fn deliver_within(
+        &self,
+        channel: &[u8],
+        text: &[u8],
+        bucket: Option<&Arc<str>>,
+        steps: &mut usize,
+    ) -> Delivered {
+        let (kind, channel) = kind_and_name(channel);
+        if channel.len() > DELIVERED_BYTES_MAX {
             return Delivered::default();
         }
         let table = &mut *self.table();
@@ -151,7 +162,7 @@ impl Channels {
         let visited = found.iter().map(|(_, (_, inboxes))| inboxes.len()).sum();
         let bytes = channel.len() + text.len() + found.len() * MESSAGE_BYTES + visited * size_of::<Arc<Message>>();
         // One copy for all: a slice would keep the whole buffer that the message came in.
-        let content = Arc::new(Content::new(channel, text, table.position, bytes, &self.unread));
+        let content = Arc::new(Content::new(channel, text, bucket, table.position, bytes, &self.unread));
         let mut subscribers = 0;
         let mut lead_bytes = 0;
         for (kind, (name, inboxes)) in found {
@@ -180,6 +191,55 @@ impl Channels {
         }
     }
 
+    /// How many subscriptions at all nodes would get a message on a channel. The work is added to `steps`.
+    #[must_use]
+    pub fn receivers(&self, kind: SubscriptionKind, channel: &[u8], steps: &mut usize) -> usize {
+        let elsewhere = self.roster.receivers(kind, channel, steps);
+        let table = self.table();
+        let mut found = Vec::from_iter(table.listeners[kind as usize].get(channel));
+        if kind == SubscriptionKind::Channel {
+            *steps += table.patterns_weight;
+            let patterns = table.listeners[SubscriptionKind::Pattern as usize].iter();
+            found.extend(patterns.filter_map(|(pattern, inboxes)| glob::matches(pattern, channel).then_some(inboxes)));
+        }
+        *steps += VISIT_STEPS * found.iter().map(|inboxes| inboxes.len()).sum::<usize>();
+        let inboxes = found.into_iter().flat_map(BTreeMap::values);
+        elsewhere + inboxes.filter(|inbox| inbox.may_hear(channel)).count()
+    }
+
+    /// Disconnects the subscribers that may have missed a message of any channel, and returns their number. Sentinel's
+    /// events and invalidations arise at this node, so those who listen only to them stay.
+    pub fn miss_any(&self) -> usize {
+        let table = self.table();
+        let names = table.listeners.iter().flatten();
+        let shared = names.filter(|(name, _)| !is_sentinel_channel(name) && **name != INVALIDATIONS_CHANNEL);
+        let inboxes = shared.flat_map(|(_, inboxes)| inboxes.values());
+        inboxes.filter(|inbox| inbox.lose()).count()
+    }
+
+    /// Disconnects the subscribers that may have wanted a message which is dropped: those of its channel, and those of
+    /// all patterns.
+    pub fn miss(&self, channel: &[u8]) {
+        self.miss_patterns(channel);
+        let (kind, name) = kind_and_name(channel);
+        let table = &mut *self.table();
+        if let Some(inboxes) = table.listeners[kind as usize].get(name)
+            && table.missed_channels.insert(channel.into())
+        {
+            inboxes.values().for_each(|inbox| _ = inbox.lose());
+        }
+    }
+
+    /// Disconnects the subscribers of all patterns, because a message is not matched against them.
+    pub fn miss_patterns(&self, channel: &[u8]) {
+        let table = &mut *self.table();
+        let is_for_patterns = kind_and_name(channel).0 == SubscriptionKind::Channel;
+        if is_for_patterns && !std::mem::replace(&mut table.have_patterns_missed, true) {
+            let patterns = table.listeners[SubscriptionKind::Pattern as usize].values();
+            patterns.flat_map(BTreeMap::values).for_each(|inbox| _ = inbox.lose());
+        }
+    }
+
     /// True if some client of this node has sent MONITOR.
     #[inline]
     pub(crate) fn is_monitored(&self) -> bool {
@@ -194,7 +254,7 @@ impl Channels {
         let message = Arc::new(Message {
             kind: None,
             name: Bytes::new(),
-            content: Arc::new(Content::new(b"", line, table.position, bytes, &self.unread)),
+            content: Arc::new(Content::new(b"", line, None, table.position, bytes, &self.unread)),
         });
         let longest = table.monitors.values().filter_map(|inbox| inbox.put(&message)).max();
         table.position += bytes as u64;
@@ -283,6 +343,8 @@ impl Channels {
             table.patterns_weight += pattern_steps(name);
         }
         table.bytes += held_by(name);
+        table.missed_channels.clear();
+        table.have_patterns_missed = false;
         let inboxes = table.listeners[kind as usize].entry(name.clone()).or_default();
         inboxes.insert(id, Arc::clone(inbox));
         self.roster.record_subscribers(kind, name, inboxes.len());
@@ -306,6 +368,14 @@ impl Channels {
 
     fn table(&self) -> MutexGuard<'_, Table> {
         self.table.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// The kind of a message's channel, and its name without the prefix of shard channels.
+fn kind_and_name(channel: &[u8]) -> (SubscriptionKind, &[u8]) {
+    match channel.strip_prefix(SHARD_CHANNEL_PREFIX) {
+        Some(name) => (SubscriptionKind::Shard, name),
+        None => (SubscriptionKind::Channel, channel),
     }
 }
 

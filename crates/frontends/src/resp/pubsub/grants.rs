@@ -1,7 +1,12 @@
 //! The *grant* (a user's right, such as `channels:news`) that a subscription needs. For Sentinel's events it is enough
-//! to be authenticated, which is `Need::Key`.
+//! to be authenticated, which is `Need::Key`. Keyspace notifications also need the right to read their bucket.
+
+use std::sync::Arc;
 
 use torc_core::access::{Denied, Need, Permit, Rights, allows, is_sentinel_channel};
+use torc_core::base::id::BucketId;
+use torc_core::model::bucket::Catalog;
+use torc_redis::database_of_channel;
 
 use crate::resp::pubsub::registry::SubscriptionRegistry;
 
@@ -37,6 +42,24 @@ pub(crate) fn need_of_pattern<'a>(pattern: &'a [u8], registry: &SubscriptionRegi
     } else {
         Need::Pattern(pattern)
     }
+}
+
+/// The bucket whose keys a channel or pattern shows, if it is one of keyspace notifications. That is the bucket whose
+/// job has published the message, if known: the database in the channel's name may have another one by now.
+#[must_use]
+pub fn bucket_shown_by(channel: &[u8], source: Option<BucketId>, catalog: &Catalog) -> Option<Arc<str>> {
+    let database = database_of_channel(channel)?;
+    let Some(source) = source else {
+        return catalog.database(database).cloned();
+    };
+    // Only a grant on all buckets covers one whose name is not known.
+    Some((catalog.bucket(source)).map_or_else(|| "*".into(), |bucket| Arc::clone(&bucket.name)))
+}
+
+/// True if a client may see a channel and its messages, which show the keys of `bucket`.
+pub(crate) fn may_hear(rights: &Rights, channel: &[u8], bucket: Option<&str>) -> bool {
+    let may_read = |bucket| allows(rights, Need::Read(bucket)).is_ok();
+    allows(rights, Need::Subscribe(channel)).is_ok() && bucket.is_none_or(may_read)
 }
 
 /// Decides MONITOR, which shows the keys, values and messages of all clients. Only a grant on all buckets includes

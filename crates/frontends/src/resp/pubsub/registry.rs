@@ -212,8 +212,19 @@ impl SubscriptionRegistry {
         others.sums.get(&key(kind as u8, name)).map_or(0, |sum| *sum as usize)
     }
 
-    /// How many pattern subscriptions at the other nodes match a channel. The work is added to `steps`.
-    pub(crate) fn matching(&self, channel: &[u8], steps: &mut usize) -> usize {
+    /// How many subscriptions at the other nodes get a message on a channel. The work is added to `steps`.
+    pub(crate) fn receivers(&self, kind: SubscriptionKind, channel: &[u8], steps: &mut usize) -> usize {
+        let is_for_patterns = kind == SubscriptionKind::Channel;
+        self.subscribers(kind, channel)
+            + if is_for_patterns {
+                self.matching(channel, steps)
+            } else {
+                0
+            }
+    }
+
+    /// How many pattern subscriptions at the other nodes match a channel.
+    fn matching(&self, channel: &[u8], steps: &mut usize) -> usize {
         let others = lock(&self.others);
         *steps += others.patterns_steps;
         let matching = tagged(&others.sums, PATTERN).filter(|(key, _)| glob::matches(&key[1..], channel));

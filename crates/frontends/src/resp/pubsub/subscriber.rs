@@ -7,10 +7,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::Waker;
 
 use bytes::Bytes;
-use torc_core::access::{Need, Rights, allows};
+use torc_core::access::{Rights, allows};
 
 use crate::resp::pubsub::channels::{Channels, MESSAGE_BYTES, SubscriptionKind, UNREAD_BYTES_MAX, held_by};
-use crate::resp::pubsub::grants::{allows_all_traffic, need_of_channel, need_of_pattern};
+use crate::resp::pubsub::grants::{allows_all_traffic, may_hear, need_of_channel, need_of_pattern};
 use crate::resp::wire::refused::Refused;
 use crate::resp::wire::writer::Writer;
 
@@ -20,6 +20,8 @@ use crate::resp::wire::writer::Writer;
 pub(super) struct Content {
     channel: Box<[u8]>,
     text: Box<[u8]>,
+    /// The bucket whose keys the message shows, if it is a keyspace notification.
+    bucket: Option<Arc<str>>,
     /// How many bytes of messages the node had delivered before this one, which tells its age.
     position: u64,
     /// Its memory, including its entries in all inboxes.
@@ -28,11 +30,19 @@ pub(super) struct Content {
 }
 
 impl Content {
-    pub(crate) fn new(channel: &[u8], text: &[u8], position: u64, bytes: usize, sum: &Arc<AtomicUsize>) -> Self {
+    pub(crate) fn new(
+        channel: &[u8],
+        text: &[u8],
+        bucket: Option<&Arc<str>>,
+        position: u64,
+        bytes: usize,
+        sum: &Arc<AtomicUsize>,
+    ) -> Self {
         sum.fetch_add(bytes, Ordering::Relaxed);
         Self {
             channel: channel.into(),
             text: text.into(),
+            bucket: bucket.cloned(),
             position,
             bytes,
             sum: Arc::clone(sum),
@@ -64,7 +74,7 @@ impl Message {
 
     fn is_for(&self, rights: &Rights) -> bool {
         match self.kind {
-            Some(_) => allows(rights, Need::Subscribe(&self.content.channel)).is_ok(),
+            Some(_) => may_hear(rights, &self.content.channel, self.content.bucket.as_deref()),
             None => allows_all_traffic(rights).is_ok(),
         }
     }
@@ -82,7 +92,7 @@ struct Mail {
     rights: Rights,
     messages: VecDeque<Arc<Message>>,
     bytes: usize,
-    /// True once messages were dropped for lack of memory. The connection must then be closed.
+    /// True once messages were dropped or missed. The connection must then be closed.
     has_lost: bool,
     waker: Option<Waker>,
 }
@@ -145,6 +155,19 @@ impl Inbox {
             waiting.wake();
         }
         Some(waiting.bytes)
+    }
+
+    /// True if the client's grants cover a channel.
+    pub(crate) fn may_hear(&self, channel: &[u8]) -> bool {
+        may_hear(&self.waiting().rights, channel, None)
+    }
+
+    /// Has the connection closed, because it has missed a message. Returns false if that was known.
+    pub(crate) fn lose(&self) -> bool {
+        let mut waiting = self.waiting();
+        let is_news = !waiting.has_lost;
+        waiting.lose();
+        is_news
     }
 
     /// Drops all messages if the oldest was published before this position.

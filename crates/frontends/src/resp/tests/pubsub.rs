@@ -79,7 +79,7 @@ fn no_message_lands_inside_the_reply_to_exec() {
     let (channels, [mut listener, _]) = two_clients(usize::MAX);
     listener.ask("HELLO 3\r\nSUBSCRIBE c\r\nMULTI\r\nSET k v");
     listener.give(b"EXEC\r\n");
-    channels.deliver(b"c", b"m");
+    channels.deliver(b"c", b"m", None);
     assert_eq!(heard(&mut listener), "*1|");
     listener.settle();
     assert_eq!(heard(&mut listener), "+OK|>3|$7|message|$1|c|$1|m|");
@@ -128,7 +128,7 @@ fn a_subscriber_that_does_not_read_is_closed() {
     listener.ask("SUBSCRIBE c");
     let message = vec![0; 1 << 20];
     let closed_at = (0..40).find(|_| {
-        channels.deliver(b"c", &message);
+        channels.deliver(b"c", &message, None);
         !listener.connection.take_messages(Waker::noop())
     });
     assert_eq!(closed_at, Some(31), "the 32nd message is too much");
@@ -155,7 +155,7 @@ fn no_command_matches_a_pattern_for_longer_than_its_steps() {
 fn messages_are_copied_as_the_subscriber_reads_them_and_count_while_it_does_not() {
     let (channels, [mut listener, _]) = two_clients(usize::MAX);
     listener.ask("PSUBSCRIBE c c* c** c***");
-    channels.deliver(b"c", &vec![b'x'; 1 << 20]);
+    channels.deliver(b"c", &vec![b'x'; 1 << 20], None);
     for left in (1..=4).rev() {
         for _ in 0..2 {
             assert!(listener.connection.take_messages(Waker::noop()));
@@ -177,7 +177,7 @@ fn when_all_messages_together_are_too_many_the_subscriber_of_the_oldest_is_close
     prompt.ask("SUBSCRIBE b");
     for (channel, count) in [(b"a", 10), (b"b", 30)] {
         for _ in 0..count {
-            channels.deliver(channel, &vec![0; 1 << 20]);
+            channels.deliver(channel, &vec![0; 1 << 20], None);
         }
     }
     assert!(prompt.connection.take_messages(Waker::noop()), "it has more, but newer");
@@ -196,7 +196,7 @@ fn the_places_of_a_message_in_all_inboxes_count() {
     });
     let stuck: Vec<_> = stuck.collect();
     for _ in 0..5_200 {
-        channels.deliver(b"c", b"");
+        channels.deliver(b"c", b"", None);
     }
     assert!(stuck.iter().all(|subscriber| !subscriber.listen(Waker::noop(), 0)));
 }
@@ -207,7 +207,7 @@ fn a_subscriber_that_has_lost_a_message_holds_no_others() {
     let (channels, [mut listener, _]) = two_clients(usize::MAX);
     listener.ask("SUBSCRIBE c");
     for _ in 0..33 {
-        channels.deliver(b"c", &vec![0; 1 << 20]);
+        channels.deliver(b"c", &vec![0; 1 << 20], None);
     }
     assert_eq!(listener.connection.message_bytes(), 0);
     assert!(!listener.connection.take_messages(Waker::noop()));
@@ -223,4 +223,36 @@ fn a_connection_that_only_waits_for_its_last_replies_has_no_subscriptions() {
         assert_eq!(heard(&mut listener), "");
         speaker.script("PUBLISH c m => :0");
     }
+}
+
+/// What a node may have missed can be of any channel but those on which only the node itself publishes.
+#[test]
+fn a_loss_closes_those_who_may_have_wanted_the_message() {
+    let subscriptions = [
+        "SUBSCRIBE c",
+        "SUBSCRIBE other",
+        "SSUBSCRIBE c",
+        "PSUBSCRIBE c*",
+        "SUBSCRIBE +switch-master __redis__:invalidate",
+        "MONITOR",
+    ];
+    let closed_by = |lose: fn(&Channels)| {
+        let is_closed = |subscription: &&str| {
+            let (channels, [mut listener, _]) = two_clients(usize::MAX);
+            // An earlier loss does not count for a new subscriber, nor hide the next loss from it.
+            lose(&channels);
+            listener.ask(subscription);
+            assert!(listener.connection.listen(Waker::noop()));
+            lose(&channels);
+            !listener.connection.listen(Waker::noop())
+        };
+        Vec::from_iter(subscriptions.into_iter().filter(is_closed))
+    };
+    assert_eq!(closed_by(|channels| _ = channels.miss_any()), subscriptions[..4]);
+    assert_eq!(
+        closed_by(|channels| channels.miss(b"c")),
+        ["SUBSCRIBE c", "PSUBSCRIBE c*"]
+    );
+    assert_eq!(closed_by(|channels| channels.miss(b"\xffshard\xffc")), ["SSUBSCRIBE c"]);
+    assert_eq!(closed_by(|channels| channels.miss_patterns(b"c")), ["PSUBSCRIBE c*"]);
 }

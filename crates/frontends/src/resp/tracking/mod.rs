@@ -131,6 +131,7 @@ impl Tracking {
     /// Leaves all buckets and invalidates all keys, because the connection has a new user who may not read them.
     pub(crate) fn begin_anew(&mut self) {
         self.leave();
+        self.mailbox.on_new_user();
         self.mailbox.invalidate(None);
     }
 

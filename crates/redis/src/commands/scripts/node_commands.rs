@@ -5,7 +5,7 @@ use bytes::Bytes;
 
 use crate::execution::tx::Tx;
 use crate::interpreter::{NODE_COMMANDS, NodeView};
-use crate::protocol::channels::SubscriptionKind;
+use crate::protocol::channels::{SubscriptionKind, database_of_channel};
 use crate::protocol::error::{Error, Result};
 use crate::protocol::reply::Reply;
 use crate::protocol::word::Word;
@@ -127,7 +127,9 @@ async fn subscribed(tx: &Tx, node: &dyn NodeView, kind: SubscriptionKind, patter
     names
 }
 
-/// One grant covers both publishing and subscribing.
+/// One grant covers both publishing and subscribing. The channels of keyspace notifications name keys, and the caller
+/// is known to read only the script's own database.
 fn is_granted(tx: &Tx, name: &[u8]) -> bool {
-    tx.caller().is_none_or(|caller| caller.may_publish(name))
+    let is_readable = database_of_channel(name).is_none_or(|number| tx.database() == Some(number.cast_signed()));
+    tx.caller().is_none_or(|caller| caller.may_publish(name) && is_readable)
 }

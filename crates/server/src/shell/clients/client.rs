@@ -97,6 +97,8 @@ pub struct Client {
     pub is_of_redis: Cell<bool>,
     /// The connection ends after the replies to its next command or pipeline.
     pub has_last_command: Cell<bool>,
+    /// The connection's user has gained grants, which its subscriptions have yet to follow.
+    pub has_new_grants: Cell<bool>,
     wakes_next_round: Cell<bool>,
     share: MemoryShare,
 }
@@ -119,6 +121,7 @@ impl Client {
             is_watching: Cell::new(false),
             is_of_redis: Cell::new(false),
             has_last_command: Cell::new(false),
+            has_new_grants: Cell::new(false),
             wakes_next_round: Cell::new(false),
             share: MemoryShare::new(clients),
         }
@@ -190,7 +193,8 @@ impl Client {
         self.wakes_next_round.set(true);
     }
 
-    fn wake(&self) {
+    /// Has the connection's task run again.
+    pub fn wake(&self) {
         if self.sleeps.replace(false)
             && let Some(waker) = &*self.waker.borrow()
         {

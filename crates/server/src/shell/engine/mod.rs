@@ -357,6 +357,8 @@ impl Engine {
     /// Stops receiving from the other nodes, and stops waiting for their replies.
     pub fn stop_hearing(&mut self) {
         self.begin_turn();
+        self.node.stop_publishing(self.now, &mut self.out);
+        self.run_effects();
         for node in self.links.stop_hearing() {
             self.peer(node, false);
         }
@@ -514,13 +516,8 @@ impl Engine {
                     Effect::Reply { request, outcome } => self.reply(request, outcome),
                     Effect::Reconnect { node } => self.links.renew(node),
                     Effect::Notice(notice) => self.notice(&notice),
-                    // Clients may not publish on Sentinel's channels, but a node of an older release lets them.
-                    Effect::Published { channel, .. } if torc_redis::is_sentinel_channel(&channel) => {}
-                    Effect::Published { channel, message } if channel == torc_redis::CLIENTS_CHANNEL => {
-                        self.shared.clients.resp.mailboxes.on_message(&message);
-                        self.shared.clients.resp.redirects.on_message(&message, self.now.wall);
-                    }
-                    Effect::Published { channel, message } => self.pubsub.put(&channel, &message),
+                    Effect::Published(it) => self.pubsub.on_published(&it, self.node.ring().catalog(), self.now.wall),
+                    Effect::MessagesMissed => self.pubsub.on_missed(),
                     Effect::Presence(update) => self.remote_clients.on_update(update, &self.shared),
                     Effect::Topology(topology) => self.remote_clients.on_topology(&topology, &self.shared),
                     Effect::Ring(ring) => self.on_ring(ring),

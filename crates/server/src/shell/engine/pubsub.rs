@@ -1,7 +1,8 @@
 //! The pub/sub delivery queue: messages from scripts, transactions and other nodes, on their way to this node's
 //! subscribers. Pattern matching may be slow and must not block the core's thread, so one turn (a run between two
 //! yields) does a bounded number of steps, and the rest waits here, in order. A message that has waited through too
-//! much matching skips it, so subscribers of its channel don't wait for patterns indefinitely.
+//! much matching skips it, so subscribers of its channel don't wait for patterns indefinitely. Subscribers that
+//! may miss a message are disconnected.
 //!
 //! Messages also wait here while subscribers catch up, like a client that publishes a lot. But their sources feel no
 //! backpressure, so a queue that is half full skips that wait: subscribers that can't keep up are closed, and the
@@ -12,8 +13,11 @@ use std::collections::VecDeque;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use bytes::Bytes;
 use tokio::sync::Notify;
+use torc_core::base::time::Wall;
+use torc_core::model::bucket::Catalog;
+use torc_core::protocol::consistent::Publication;
+use torc_frontends::resp::bucket_shown_by;
 
 use crate::shell::clients::{Clients, LEAD_BYTES_MAX};
 
@@ -52,6 +56,8 @@ pub struct DeliveryQueue {
 struct Waiting {
     channel: Box<[u8]>,
     message: Box<[u8]>,
+    /// The bucket whose keys the message shows.
+    bucket: Option<Arc<str>>,
     /// The value of `matched` when the message was queued.
     since: u64,
 }
@@ -82,16 +88,48 @@ impl DeliveryQueue {
         self.steps.set(0);
     }
 
+    /// Takes a message of a job or of another node.
+    pub fn on_published(&self, publication: &Publication, catalog: &Catalog, now: Wall) {
+        let Publication {
+            channel,
+            message,
+            bucket,
+        } = publication;
+        // Clients may not publish on Sentinel's channels, but a node of an older release lets them.
+        if torc_redis::is_sentinel_channel(channel) {
+            return;
+        }
+        if *channel == torc_redis::CLIENTS_CHANNEL {
+            self.clients.resp.mailboxes.on_message(message);
+            self.clients.resp.redirects.on_message(message, now);
+        } else {
+            self.put(channel, message, bucket_shown_by(channel, *bucket, catalog));
+        }
+    }
+
+    /// Disconnects the subscribers, because the node may have missed a message.
+    pub fn on_missed(&self) {
+        let subscribers = self.clients.channels.miss_any();
+        if subscribers > 0 {
+            tracing::warn!(
+                subscribers,
+                "subscribers are closed, because a message may be lost: a node or its link has failed, or a leader has \
+                 changed"
+            );
+        }
+    }
+
     /// Delivers a message now or later.
-    pub fn put(&self, channel: &Bytes, message: &Bytes) {
+    fn put(&self, channel: &[u8], message: &[u8], bucket: Option<Arc<str>>) {
         if self.waiting_bytes.get() == 0 && self.may_deliver() {
-            self.deliver(channel, message, WAITED_STEPS_MAX);
+            self.deliver(channel, message, bucket.as_ref(), WAITED_STEPS_MAX);
         } else if self.waiting_bytes.get() < WAITING_BYTES_MAX {
             self.waiting_bytes
                 .update(|bytes| bytes + OVERHEAD + channel.len() + message.len());
             self.waiting.borrow_mut().push_back(Waiting {
-                channel: channel[..].into(),
-                message: message[..].into(),
+                channel: channel.into(),
+                message: message.into(),
+                bucket,
                 since: self.matched.get(),
             });
             self.wake.notify_one();
@@ -99,11 +137,12 @@ impl DeliveryQueue {
                 self.crowded.notify_waiters();
             }
         } else {
+            self.clients.channels.miss(channel);
             self.dropped.update(|before| before + 1);
             if self.dropped.get().is_power_of_two() {
                 tracing::warn!(
                     so_far = self.dropped.get(),
-                    "subscribers miss messages, because 64 MiB wait to be delivered; publish less, or use fewer \
+                    "subscribers are closed, because 64 MiB wait to be delivered; publish less, or use fewer \
                      patterns"
                 );
             }
@@ -147,26 +186,38 @@ impl DeliveryQueue {
             && let Some(Waiting {
                 channel,
                 message,
+                bucket,
                 since,
             }) = self.waiting.borrow_mut().pop_front()
         {
             self.waiting_bytes
                 .update(|bytes| bytes - OVERHEAD - channel.len() - message.len());
             let waited = (self.matched.get() - since) as usize;
-            self.deliver(&channel, &message, WAITED_STEPS_MAX.saturating_sub(waited));
+            self.deliver(
+                &channel,
+                &message,
+                bucket.as_ref(),
+                WAITED_STEPS_MAX.saturating_sub(waited),
+            );
         }
     }
 
-    fn deliver(&self, channel: &[u8], message: &[u8], steps_max: usize) {
+    fn deliver(&self, channel: &[u8], message: &[u8], bucket: Option<&Arc<str>>, steps_max: usize) {
         let mut left = steps_max;
-        let delivered = self.clients.channels.deliver_within(channel, message, &mut left);
+        let delivered = self
+            .clients
+            .channels
+            .deliver_within(channel, message, bucket, &mut left);
         self.lead_bytes.update(|before| before + delivered.lead_bytes);
         let matched = steps_max - left;
-        self.unmatched.update(|before| before + u64::from(left == 0));
+        if left == 0 {
+            self.clients.channels.miss_patterns(channel);
+            self.unmatched.update(|before| before + 1);
+        }
         if left == 0 && self.unmatched.get().is_power_of_two() {
             tracing::warn!(
                 so_far = self.unmatched.get(),
-                "subscribers of patterns miss messages, because matching can't keep up; use fewer or simpler patterns"
+                "subscribers of patterns are closed, because matching can't keep up; use fewer or simpler patterns"
             );
         }
         self.matched.update(|before| before + matched as u64);
@@ -196,9 +247,9 @@ mod tests {
             let published = Rc::new(DeliveryQueue::new(clients));
             published.lead_bytes.set(LEAD_BYTES_MAX);
             spawn_local(Rc::clone(&published).deliver_queued());
-            let message = Bytes::from(vec![0; 1 << 20]);
+            let message = vec![0; 1 << 20];
             for _ in 0..100 {
-                published.put(&"channel".into(), &message);
+                published.put(b"channel", &message, None);
                 yield_now().await;
             }
             assert_eq!(published.dropped.get(), 0);

@@ -468,7 +468,7 @@ fn bytes_max(message: &Message, bytes: usize, queue_bytes_max: usize) -> Option<
         Message::ForwardReply(_) if bytes > SHORT_OUTCOME_BYTES => Some(queue_bytes_max / 4 * 3),
         // A refused piece of a snapshot is asked for again.
         Message::PullReply(_) if bytes > LONG_ANSWER_BYTES => Some(queue_bytes_max / 2),
-        // Refusing is safe: a call is sent again, and a published message is promised at most once.
+        // Refusing is safe: a call is sent again, and a peer notices a gap in the published messages.
         Message::Consistent(message) => (message.urgency() == Urgency::Client).then_some(queue_bytes_max / 4),
         // Refusing is safe: a peer that misses a change of subscriptions copies the whole registry.
         Message::Presence(_) => Some(queue_bytes_max / 4),

@@ -194,6 +194,7 @@ fn spawn_upkeep(shard: &Rc<Shard>) {
     tokio::task::spawn_local(Rc::clone(shard).watch());
     tokio::task::spawn_local(Rc::clone(shard).stop());
     tokio::task::spawn_local(Rc::clone(shard).keep_following_keys());
+    tokio::task::spawn_local(Rc::clone(shard).keep_following_databases());
 }
 
 /// Serves a connection until it ends.

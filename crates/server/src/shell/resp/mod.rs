@@ -164,6 +164,9 @@ impl RespSession {
         if self.client.is_cut() {
             return Poll::Ready(Err(std::io::Error::other("its key or one of its grants is revoked")));
         }
+        if self.client.has_new_grants.take() {
+            self.connection.follow_grants(&self.client.caller.identity().rights);
+        }
         if !self.connection.may_live() {
             return Poll::Ready(Err(std::io::Error::other("CLIENT KILL")));
         }
@@ -188,7 +191,7 @@ impl RespSession {
         if self.connection.is_blocked() && (self.client.ending() != Ending::Never || self.has_hung_up(context)) {
             self.connection.give_up_wait();
             self.shard.abandon(&self.client);
-        } else if self.connection.is_unblocked() {
+        } else if self.connection.is_unblocked() || self.waits_in_old_bucket() {
             self.shard.abandon(&self.client);
         }
         self.give_back_buffers();
@@ -235,7 +238,7 @@ impl RespSession {
             // closed.
             if !keeps_up || (is_unsent && self.connection.is_subscribed() && self.held() > self.client.may_hold()) {
                 tracing::warn!(address = %self.client.address(), "a subscriber is closed: it reads its messages too \
-                    slowly");
+                    slowly, or may have missed one");
                 return Poll::Ready(Err(std::io::ErrorKind::OutOfMemory.into()));
             }
             if is_unsent {
@@ -324,6 +327,10 @@ impl RespSession {
         } else {
             Poll::Ready(())
         }
+    }
+
+    fn waits_in_old_bucket(&mut self) -> bool {
+        self.connection.is_blocked() && self.connection.waits_in_old_bucket(self.shard.ring().catalog())
     }
 
     /// What the connection holds in memory.

@@ -58,6 +58,10 @@ impl NodeView for SharedState {
         self.clients.channels.subscribers(kind, name)
     }
 
+    fn receivers(&self, kind: SubscriptionKind, channel: &[u8], steps: &mut usize) -> usize {
+        self.clients.channels.receivers(kind, channel, steps)
+    }
+
     fn flushall_reaches_further(&self, database: Option<i64>) -> bool {
         let ring = self.ring();
         let own = database.and_then(|number| ring.catalog().database(number.try_into().ok()?));

@@ -254,10 +254,14 @@ impl Shard {
         }
         let keyring = Arc::clone(&keyrings.borrow_and_update());
         for client in self.clients.borrow().values() {
+            let before = client.caller.identity();
             if let Err(revoked) = client.caller.follow(&keyring) {
                 let why = "its key or one of its grants is revoked";
                 audit::write(&revoked, client.address(), "close the connection", why);
                 client.cut();
+            } else if client.caller.identity().rights != before.rights {
+                client.has_new_grants.set(true);
+                client.wake();
             }
         }
     }
@@ -267,6 +271,21 @@ impl Shard {
         let mut changes = self.shared.security.keyrings();
         while changes.changed().await.is_ok() {
             self.follow_keys();
+        }
+    }
+
+    /// Wakes the connections that block whenever buckets or databases change, so that they follow their database.
+    pub async fn keep_following_databases(self: Rc<Self>) {
+        let mut rings = self.shared.rings();
+        let mut known = Arc::clone(self.ring().catalog());
+        while rings.changed().await.is_ok() {
+            let ring = self.ring();
+            if !Arc::ptr_eq(&known, ring.catalog()) {
+                known = Arc::clone(ring.catalog());
+                let clients = self.clients.borrow();
+                let blocked = clients.values().filter(|client| client.blocked.get().is_some());
+                blocked.for_each(|client| client.wake());
+            }
         }
     }
 

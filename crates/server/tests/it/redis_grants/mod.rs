@@ -1,5 +1,6 @@
 //! Keys and grants on the Redis port of a secured cluster.
 
+mod key_names;
 mod table;
 mod tools;
 

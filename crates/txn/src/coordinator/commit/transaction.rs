@@ -214,6 +214,8 @@ impl Transaction {
             self.answer(replies, done.published);
             self.coordinator.leave();
             self.coordinator.finish(&locks).await;
+        } else if outcome == CommitOutcome::Unknown && !done.published.is_empty() {
+            link.report(Report::Unpublished);
         }
         // After an unknown outcome, another attempt could apply the job twice.
         outcome != CommitOutcome::Aborted
