@@ -143,6 +143,13 @@ const TOP_FIELDS: &[Field] = &[
         "Answer `CLUSTER` for Redis Cluster clients; the same on every node ([more](../guide/connect.md))",
     ),
     field(
+        "redis_cluster_leaders",
+        Kind::Flag,
+        "false",
+        "With `redis_cluster`, announce each leader of database 0 as a primary \
+         ([more](../guide/connect.md#one-primary-for-each-leader))",
+    ),
+    field(
         "redis_cluster_redirects",
         Kind::Flag,
         "false",

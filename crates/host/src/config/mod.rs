@@ -106,6 +106,8 @@ pub struct Config {
     #[serde(skip)]
     is_redis_set: bool,
     pub redis_cluster: bool,
+    /// With `redis_cluster`, each leader of a split database 0 is announced as a primary.
+    pub redis_cluster_leaders: bool,
     /// With `redis_cluster`, a node that is about to close its ports answers go-redis with MOVED.
     pub redis_cluster_redirects: bool,
     /// With `redis_cluster`, READONLY takes effect.
@@ -240,6 +242,7 @@ impl Default for Config {
             redis: RedisMode::Consistent,
             is_redis_set: false,
             redis_cluster: false,
+            redis_cluster_leaders: false,
             redis_cluster_redirects: false,
             redis_cluster_stale_reads: false,
             redis_flushall: FlushScope::Bucket,

@@ -103,11 +103,14 @@ impl SharedState {
             seals: config.seals_in(ring.cluster()),
             security,
             clients: Arc::new(clients),
-            discovery: watch::Sender::new(Arc::new(Discovery::new(
-                config.sentinel_names(),
-                config.redis_cluster,
-                config.redis_cluster_stale_reads,
-            ))),
+            discovery: watch::Sender::new(Arc::new(
+                Discovery::new(
+                    config.sentinel_names(),
+                    config.redis_cluster,
+                    config.redis_cluster_stale_reads,
+                )
+                .announcing_leaders(config.redis_cluster_leaders),
+            )),
             key_counts: KeyCounts::default(),
             dynamodb: DynamoDbMeasures::default(),
             etcd: EtcdMeasures::default(),

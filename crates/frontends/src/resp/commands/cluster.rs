@@ -1,7 +1,8 @@
 //! Redis Cluster emulation. With `redis_cluster`, every node answers as a node of a Redis Cluster. That has one shard,
-//! whose primary has all slots, so clients learn every address and count nothing twice. If the bucket of database 0 is
-//! split into several Raft groups and has `pipeline_order = key`, each node that leads some of those groups is a shard
-//! instead. An unreachable node is left out: Lettuce keeps commands for a node as long as it is listed.
+//! whose primary has all slots, so clients learn every address and count nothing twice. With `redis_cluster_leaders`,
+//! if the bucket of database 0 is split into several Raft groups and has `pipeline_order = key`, each node that leads
+//! some of those groups is a shard instead. An unreachable node is left out: Lettuce keeps commands for a node as long
+//! as it is listed.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;

@@ -22,6 +22,9 @@ pub struct Discovery {
     /// the node that they take for the primary. A node can't know which one that is, because it serves clients
     /// whatever they take it for.
     pub(crate) ignores_readonly: bool,
+    /// True if each leader of a split database 0 is announced as a primary. A node can't tell a Cluster client's
+    /// connection from another, so each answers for all keys, and a client that adds up the primaries counts too many.
+    announces_leaders: bool,
     waits_for: Option<String>,
     /// The primary comes first. Nodes behind one address are one node here.
     pub(crate) nodes: Vec<RedisNode>,
@@ -58,6 +61,15 @@ impl Discovery {
         }
     }
 
+    /// This state, with the setting `redis_cluster_leaders`.
+    #[must_use]
+    pub fn announcing_leaders(self, announces_leaders: bool) -> Self {
+        Self {
+            announces_leaders,
+            ..self
+        }
+    }
+
     /// Applies a new topology of the cluster with this id, given the Redis port's offset from a node's base port.
     pub fn follow(&mut self, topology: &Topology, cluster: u64, port_offset: u16) {
         let own = topology.endpoints.first().map(|own| &own.address);
@@ -89,7 +101,12 @@ impl Discovery {
         if !self.has_primary {
             return;
         }
-        for (slots, node) in topology.owners.iter() {
+        let owners = if self.announces_leaders {
+            &topology.owners[..]
+        } else {
+            &[]
+        };
+        for (slots, node) in owners {
             let index = indexes.get(node).copied().unwrap_or(0);
             match self.owners.last_mut() {
                 Some((before, owner)) if *owner == index => before.end = slots.end,

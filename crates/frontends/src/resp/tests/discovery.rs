@@ -42,7 +42,7 @@ fn with_owners(primary: Option<u32>, addresses: [&str; 3], owners: &[u32]) -> Di
         owners: owners.iter().zip(0..).map(group).collect(),
         waits_for: primary.is_none().then(|| "it is cut off".into()),
     };
-    let mut discovery = Discovery::new(vec!["mymaster".into()], true, false);
+    let mut discovery = Discovery::new(vec!["mymaster".into()], true, false).announcing_leaders(true);
     discovery.follow(&topology, 0xc, 3);
     discovery
 }
