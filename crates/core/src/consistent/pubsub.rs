@@ -26,7 +26,7 @@ const ANNOUNCE_MS: u64 = 5_000;
 const ABSENCE_MS_MAX: u64 = 6_000;
 
 /// Sends a published message to all connected peers, for their subscribers.
-pub fn publish(publication: Publication, site: &mut Site) {
+pub(crate) fn publish(publication: Publication, site: &mut Site) {
     let message = match next_number(site) {
         Some(version) => ConsistentMessage::Numbered(version, publication),
         None => ConsistentMessage::Published(publication.channel, publication.message),
