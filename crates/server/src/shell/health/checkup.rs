@@ -39,7 +39,6 @@ const SHARED: [&str; 22] = [
     "group_bytes_max",
     "memcached.bucket",
     "redis_cluster",
-    "redis_cluster_leaders",
     "redis_cluster_stale_reads",
     "scaling.busy_percent_max",
     "scaling.disk_percent_max",
