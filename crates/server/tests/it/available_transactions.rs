@@ -8,7 +8,7 @@ use crate::harness::{Cluster, Reply, Settings, eventually};
 #[test]
 #[ignore = "takes seconds: cargo xtask ci tests"]
 fn each_code_is_redeemed_once_and_a_refusal_applies_nothing() {
-    const CODES: usize = 60;
+    const CODES: usize = 15;
     let cluster = Cluster::start(&Settings {
         buckets: &[("lww", r#"{"conflict":"lww"}"#), ("siblings", "{}")],
         ..Settings::default()

@@ -192,9 +192,10 @@ fn a_command_is_refused_in_the_queue_if_its_bucket_would_refuse_it() {
                 let queued = client.ask(&line);
                 client.ask("DISCARD\r\nDEL k");
                 let alone = client.ask(&line);
-                let is_malformed = alone.starts_with("-ERR");
+                // Whether a transaction can have FLUSHALL depends on the other databases.
+                let is_exempt = alone.starts_with("-ERR") || spec.name == "flushall";
                 assert!(
-                    is_malformed || is_refused(&queued) == is_refused(&alone),
+                    is_exempt || queued.starts_with('-') == is_refused(&alone),
                     "{conflict:?}: {line} gave {queued} and {alone}"
                 );
             }
