@@ -34,8 +34,8 @@ pub(crate) const REBUILD_BYTES_MAX: usize = 4 << 20;
 /// After the removal of a range with at least one in this many members of a sorted set, the background cleanup scans
 /// all members instead of looking up the removed ones.
 pub(crate) const MEMBERS_PER_TRIMMED_MAX: u64 = if cfg!(test) { 4 } else { 16 };
-/// Expired fields that one command removes from a hash. Each may rewrite three nodes. If more are due, they stay until
-/// the expiry sweep reaches them.
+/// Expired fields that one command removes from a hash. Each may rewrite three nodes. If more are due, they stay hidden
+/// until the expiry sweep reaches them.
 pub(crate) const EXPIRED_FIELDS_MAX: usize = 2_000;
 /// How long one `TORC.HOLDEXPIRY` suspends expiry. The client renews the hold, so it ends soon after that client dies.
 pub(crate) const EXPIRY_HELD_MS_MAX: u64 = 600_000;

@@ -14,8 +14,8 @@ use torc_txn::codec::Reader;
 use torc_txn::names::{Name, TIMED_KEYS, end_of, lasting};
 use torc_txn::{Expiry, Kind, Range, SweepProgress, SweepResult, TimeIndex};
 
-use crate::collection::Collection;
 use crate::collection::rows::packed;
+use crate::collection::{Collection, Side};
 use crate::execution::tx::Tx;
 use crate::limits::EXPIRED_FIELDS_MAX;
 use crate::notifications::notify;
@@ -95,6 +95,13 @@ impl ExpiryRow {
         self.calendar.is_some() && self.calendar != clock.calendar
     }
 
+    /// True if a row whose time has come must stay. A restored field expires by its date, since a steady calendar
+    /// falls behind in an outage that can't be counted.
+    fn only_seems_due(&self, tx: &Tx, clock: Clock) -> bool {
+        let context = tx.context();
+        tx.is_split() && self.is_restored(clock) && (context.is_wall_clock_skewed || self.wall_ms >= context.wall_ms)
+    }
+
     /// The expiry, converted from the clock of the fields to the clock by which keys expire.
     fn expiry(&self, tx: &Tx, clock: Clock) -> Expiry {
         let context = tx.context();
@@ -109,18 +116,65 @@ impl ExpiryRow {
 }
 
 impl<'a> Collection<'a> {
-    /// Opens the hash at `words[1]`. Opening removes only a limited number of expired fields, so this also removes
-    /// those that the command's other words name.
-    pub(crate) async fn open_hash(tx: &'a Tx, words: &'a [Bytes]) -> Result<Self> {
-        let hash = Self::open(tx, &words[1], Kind::Hash).await?;
-        if hash.has_due_fields() {
-            return Box::pin(hash.without_due_among(&words[2..])).await;
+    /// Opens the collection at `words[1]`. Opening removes only a limited number of expired fields, so this also
+    /// removes those that the command's other words name.
+    pub(crate) async fn open_named(tx: &'a Tx, words: &'a [Bytes], kind: Kind) -> Result<Self> {
+        let collection = Self::open(tx, &words[1], kind).await?;
+        if collection.has_due_fields() {
+            return Box::pin(collection.without_due_among(&words[2..])).await;
         }
-        Ok(hash)
+        Ok(collection)
     }
 
-    pub(super) fn has_due_fields(&self) -> bool {
+    pub(crate) fn open_hash(tx: &'a Tx, words: &'a [Bytes]) -> impl Future<Output = Result<Self>> {
+        Self::open_named(tx, words, Kind::Hash)
+    }
+
+    /// True if the hash still stores fields that have expired. Whatever lists or counts fields must leave those out.
+    pub(crate) fn has_due_fields(&self) -> bool {
         self.indexed_ms.is_some_and(|at_ms| at_ms < self.clock().due_ms) && !self.tx.keeps_expired()
+    }
+
+    /// True for a field that has expired, and is still stored.
+    pub(crate) async fn is_expired(&mut self, field: &Bytes) -> Result<bool> {
+        if !self.has_due_fields() {
+            return Ok(false);
+        }
+        let clock = self.clock();
+        let row = Box::pin(self.expiry_row(field)).await?;
+        Ok(row.is_some_and(|row| row.at_ms < clock.due_ms && !row.only_seems_due(self.tx, clock)))
+    }
+
+    /// The number of elements, without the fields that have expired.
+    pub(crate) async fn live_len(&mut self) -> Result<u64> {
+        if !self.has_due_fields() {
+            return Ok(self.len());
+        }
+        let end = Side::After.of_order(self.clock().due_ms);
+        let due = self.sequence.len() / 2..Box::pin(self.sequence.rank(&end)).await?;
+        let mut expired = due.end.saturating_sub(due.start);
+        // Only a split bucket has fields that merely seem due.
+        if self.tx.is_split() {
+            for rank in due {
+                let field = Box::pin(self.sequence.row(rank)).await?.key;
+                expired -= u64::from(!self.is_expired(&field).await?);
+            }
+        }
+        Ok(self.len().saturating_sub(expired))
+    }
+
+    /// The ranks of the fields that have not expired.
+    pub(crate) async fn live_ranks(&mut self) -> Result<Vec<u64>> {
+        let mut ranks = Vec::new();
+        for rank in 0..self.len() {
+            let entry = self.member_at(rank).await?;
+            let field = self.parts.read(&entry.key).await?;
+            if !self.is_expired(&field).await? {
+                self.tx.hold(size_of::<u64>())?;
+                ranks.push(rank);
+            }
+        }
+        Ok(ranks)
     }
 
     pub(crate) fn has_field_expiry(&self) -> bool {
@@ -240,18 +294,18 @@ impl<'a> Collection<'a> {
         self.reopened(length).await
     }
 
-    /// Removes a field that is due. A restored field may only seem due, since a steady calendar falls behind in each
-    /// outage. If its date has not come, it gets a new expiry for the time that is left.
+    /// Removes a field that is due. One that only seems due gets a new expiry for the time that is left.
     async fn expire(&mut self, field: &Bytes) -> Result<()> {
-        if self.tx.is_split() {
-            let row = self.expiry_row(field).await?.ok_or(Error::DAMAGED)?;
-            let clock = self.clock();
-            if row.is_restored(clock) && self.tx.context().is_wall_clock_skewed {
+        let clock = self.clock();
+        if self.tx.is_split()
+            && let row = self.expiry_row(field).await?.ok_or(Error::DAMAGED)?
+            && row.only_seems_due(self.tx, clock)
+        {
+            if self.tx.context().is_wall_clock_skewed {
                 let at_ms = clock.now_ms + SKEWED_CLOCK_RETRY_MS;
                 return self.set_row(field, ExpiryRow { at_ms, ..row }).await;
-            } else if row.is_restored(clock) && row.wall_ms >= self.tx.context().wall_ms {
-                return self.set_expiry(field, Some(row.expiry(self.tx, clock))).await;
             }
+            return self.set_expiry(field, Some(row.expiry(self.tx, clock))).await;
         }
         if !self.remove(field).await? {
             return Err(Error::DAMAGED);

@@ -18,6 +18,11 @@ impl Listing<'_> {
     /// All members. A small collection has the order that Redis's clients are used to: a sorted set by score, a set of
     /// integers by value, a hash or another set by insertion.
     pub(crate) async fn all(collection: &mut Collection<'_>) -> Result<Self> {
+        if collection.has_due_fields() {
+            return Ok(Self::Ranks(Box::new(
+                Box::pin(collection.live_ranks()).await?.into_iter(),
+            )));
+        }
         let length = collection.len();
         if length > ORDERED_MEMBERS_MAX {
             return Ok(Self::Ranks(Box::new(0..length)));

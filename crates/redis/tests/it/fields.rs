@@ -61,6 +61,31 @@ fn a_command_finds_its_own_field_gone_however_many_others_are_due() {
     tell(&mut memory, "HLEN h; HMGET h count lock -> 2 [1 new]");
 }
 
+/// A command removes 2,000 expired fields at most, and once showed the others.
+#[test]
+#[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
+fn no_command_shows_an_expired_field_however_many_are_due() {
+    for line in [
+        "HLEN h -> 1",
+        "HKEYS h -> [kept]",
+        "HVALS h -> [v]",
+        "HRANDFIELD h -3 -> [kept kept kept]",
+        "HSCAN h 0 NOVALUES -> [0 [kept]]",
+        "HEXISTS h last -> 0",
+        "HDEL h last -> 0",
+    ] {
+        let mut memory = Memory::new(None);
+        let fields = String::from_iter((0..2_100).map(|field| format!(" {field} old")));
+        ask(&mut memory, &format!("HSETEX h PX 10 FIELDS 2100{fields}"));
+        ask(
+            &mut memory,
+            "HSETEX h PX 11 FIELDS 1 last old; HSETEX h PX 12 FIELDS 1 kept v",
+        );
+        memory.pass(12);
+        tell(&mut memory, line);
+    }
+}
+
 #[test]
 fn nothing_expires_while_expiry_is_held() {
     let mut memory = Memory::new(None);

@@ -59,13 +59,18 @@ async fn sample(tx: &Tx, words: &[Bytes], kind: Kind) -> Result<Reply> {
         return Err(Error::fixed("ERR value is out of range"));
     }
     let mut collection = Collection::open(tx, &words[1], kind).await?;
-    let length = collection.len();
+    let live = match collection.has_due_fields() {
+        true => Some(Box::pin(collection.live_ranks()).await?),
+        false => None,
+    };
+    let length = live.as_ref().map_or(collection.len(), |ranks| ranks.len() as u64);
+    let rank_of = |drawn: u64| live.as_ref().map_or(drawn, |ranks| ranks[drawn as usize]);
     let listing = if length == 0 || count >= length as i64 {
         Listing::all(&mut collection).await?
     } else if count < 0 {
-        Listing::Ranks(Box::new((count..0).map(|_| tx.random() % length)))
+        Listing::Ranks(Box::new((count..0).map(|_| rank_of(tx.random() % length))))
     } else {
-        Listing::Ranks(Box::new(shuffled(tx, length).take(count as usize)))
+        Listing::Ranks(Box::new(shuffled(tx, length).take(count as usize).map(rank_of)))
     };
     if has_values {
         return pairs(&mut collection, listing).await.map(Reply::Pairs);
@@ -113,6 +118,9 @@ async fn scan(tx: &Tx, words: &[Bytes], kind: Kind) -> Result<Reply> {
         if let Some(pattern) = pattern
             && !tx.matches(pattern, &member).await
         {
+            continue;
+        }
+        if collection.is_expired(&member).await? {
             continue;
         }
         items.push(Reply::Bulk(member));

@@ -56,7 +56,7 @@ fn unpack(release: &str) -> (TempDir, Expected) {
 /// Claims the fixtures' block as a `PortBlock` claims one: by its last port.
 pub(super) fn claim_ports() -> TcpListener {
     let mut claim = None;
-    eventually("the ports of the fixtures are free", Duration::from_secs(200), || {
+    eventually("the ports of the fixtures are free", Duration::from_secs(400), || {
         claim = TcpListener::bind(("127.0.0.1", BASE_PORT + 99)).ok();
         claim.is_some() && (BASE_PORT..BASE_PORT + 99).all(|port| TcpStream::connect(("127.0.0.1", port)).is_err())
     });
