@@ -58,7 +58,7 @@ groups:
         labels: { severity: ticket, finding: clock_off }
         annotations:
           summary: "{{ $labels.instance }}: the node's clock is more than 2 s off the others'{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
-          action: "Repair its time service. Beyond 10 s the node neither stamps writes nor expires keys."
+          action: "Repair its time service. Beyond 10 s the node stamps no writes."
           manual: "docs/internals/versions.md#clock-skew"
       - alert: TorcRequestIdsRefused
         expr: torc_finding{finding="request_ids_refused"} > 0
