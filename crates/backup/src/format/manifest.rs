@@ -93,7 +93,7 @@ pub struct SavedGroup {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct SavedMark {
     pub revision: u64,
-    /// The Raft group's own clock, which never jumps, but stands still while the group is down.
+    /// The Raft group's running time, which never jumps, but stands still while the group is down.
     pub time_ms: u64,
     /// The date by the leader's wall clock, in milliseconds since 1970.
     pub wall_ms: u64,

@@ -112,7 +112,7 @@ pub(crate) const BUDGET_WAIT_MS_MAX: u64 = 500;
 pub(crate) const BUDGET_WAIT_MS: u64 = 20;
 /// Most payload bytes of the reply to one command that returns a whole key or bucket (HGETALL, KEYS).
 pub const GATHER_BYTES_MAX: usize = 64 << 20;
-/// A node whose clock is further than this off the median of its peers neither stamps nor expires, in milliseconds.
+/// A node whose clock is further than this off the median of its peers stamps no writes, in milliseconds.
 pub(crate) const CLOCK_SKEW_MS_MAX: u64 = 10_000;
 /// A clock reading further ahead than this is merged but does not advance the local clock, in milliseconds.
 pub const CLOCK_AHEAD_MS_MAX: u64 = 60_000;

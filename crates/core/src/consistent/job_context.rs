@@ -69,7 +69,7 @@ pub(crate) fn bucket_context(bucket: BucketId, limits: JobLimits, site: &mut Sit
         databases,
         time_ms: 0,
         wall_ms: site.cluster_wall().0,
-        is_wall_clock_skewed: !site.clock_agrees_with_all(),
+        is_wall_clock_skewed: site.is_cluster_wall_disputed(),
         seed: site.random.next_u64(),
         revision_min: 0,
         value_bytes_max: bucket.value_bytes_max,

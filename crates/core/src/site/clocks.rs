@@ -76,8 +76,9 @@ impl Site {
         let all = self.peers.skews_of_all(self.now);
         self.clock_agrees_with_all = all.is_healthy();
         self.expiry_error_ms = judges.expiry_error_ms();
-        // A slow link to another data centre looks like a small difference of clocks, so only a large one counts.
-        self.cluster_clock_error_ms = all.large_error_ms().unwrap_or_else(|| judges.small_error_ms());
+        let date = all.cluster_date(&judges);
+        self.cluster_clock_error_ms = date.error_ms;
+        self.is_cluster_wall_disputed = date.is_disputed;
         self.clock_verdict = match all.has_majority_near() {
             Some(true) => ClockVerdict::Accepted,
             Some(false) => ClockVerdict::Outvoted,
@@ -163,10 +164,10 @@ impl Site {
         }
     }
 
-    /// True if this node's clock is near the median of all data centres' clocks.
+    /// True if half of the clocks are well behind [`Self::cluster_wall`], so that nothing may be deleted by it.
     #[must_use]
-    pub(crate) fn clock_agrees_with_all(&self) -> bool {
-        self.clock_agrees_with_all
+    pub(crate) fn is_cluster_wall_disputed(&self) -> bool {
+        self.is_cluster_wall_disputed
     }
 
     /// As [`Self::agreed_wall`], by the clocks of all data centres. A Raft group has one time, wherever it is led.

@@ -234,6 +234,7 @@ pub struct Site {
     clock_verdict: clocks::ClockVerdict,
     pub(crate) time_service: clocks::TimeService,
     clock_agrees_with_all: bool,
+    is_cluster_wall_disputed: bool,
     cluster_clock_error_ms: i64,
     /// When the wall clock last jumped.
     jumped_at: Option<Time>,
@@ -322,6 +323,7 @@ impl Site {
             clock_verdict: clocks::ClockVerdict::Open,
             time_service: clocks::TimeService::Absent,
             clock_agrees_with_all: true,
+            is_cluster_wall_disputed: false,
             cluster_clock_error_ms: 0,
             jumped_at: None,
             full_disks: BTreeSet::new(),

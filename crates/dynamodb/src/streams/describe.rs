@@ -2,7 +2,6 @@
 
 use serde::{Deserialize, Serialize};
 use torc_txn::Walk;
-use torc_txn::feed::TOPIC_KEPT_MS;
 use torc_txn::names::end_of;
 
 use crate::command::{Command, Mode};
@@ -128,7 +127,7 @@ impl Command for DescribeStream {
         for (shard, Lineage { parent, end }) in shards::listed(&stream, forks, &self.after_shard) {
             let id = shard.id(&stream);
             let parent = parent.map(|parent| parent.id(&stream));
-            let is_old = end.is_some_and(|end| end.wall_ms.saturating_add(TOPIC_KEPT_MS) < bucket.tx.context().wall_ms);
+            let is_old = end.is_some_and(|end| !bucket.tx.may_keep_record_of(end.wall_ms));
             if is_old || (self.parent.is_some() && self.parent != parent) {
                 continue;
             } else if shards.len() >= self.limit.into() {

@@ -8,7 +8,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use torc_txn::Name;
-use torc_txn::feed::{TOPIC_KEPT_MS, Topic};
+use torc_txn::feed::Topic;
 
 use crate::protocol::caller::{Access, Need};
 use crate::protocol::error::Result;
@@ -106,7 +106,7 @@ impl Stream {
         let topic = bucket.tx.topic(Topic(stream.topic)).await?;
         // A group opens the topic only with its first record, so in a split bucket the stream may have records in other
         // groups alone.
-        let is_young = |ended_ms: u64| bucket.tx.context().wall_ms < ended_ms.saturating_add(TOPIC_KEPT_MS);
+        let is_young = |ended_ms: u64| bucket.tx.may_keep_record_of(ended_ms);
         let may_be_elsewhere =
             bucket.tx.is_split() && (stream.ended.is_none() || stream.ended_ms.is_some_and(is_young));
         let floor = topic

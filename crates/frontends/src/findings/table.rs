@@ -70,7 +70,7 @@ table! {
     CLOCK_OFF = "clock_off", Warning, Node, "internals/versions.md#clock-skew",
         alert "TorcClockOff" after "5m":
         "the node's clock is more than 2 s off the others'",
-        "Repair its time service. Beyond 10 s the node neither stamps writes nor expires keys.";
+        "Repair its time service. Beyond 10 s the node stamps no writes.";
     REQUEST_IDS_REFUSED = "request_ids_refused", Critical, Node, "guide/conflicts.md#clocks-and-expiry",
         alert "TorcRequestIdsRefused" after "1m":
         "the node refuses writes with a request id in available buckets, since it can't tell whose clock is right",

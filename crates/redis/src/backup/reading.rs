@@ -44,7 +44,7 @@ impl Default for PiecePosition {
 }
 
 /// The date of an expiry, computed from the time that is left. The stored date may be too early, since keys expire by
-/// the Raft group's clock, which stands still while all its nodes are down.
+/// the Raft group's clock, which falls behind in an outage whose length is unknown.
 pub(crate) fn date_of(tx: &Tx, expiry: Expiry) -> u64 {
     tx.expiry_in(expiry.at_ms.saturating_sub(tx.context().time_ms)).wall_ms
 }

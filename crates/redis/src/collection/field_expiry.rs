@@ -65,7 +65,7 @@ impl Clock {
         let (now_ms, calendar, is_trusted) = match tx.steady_date(key) {
             Some(date) => (date.now_ms, Some(date.calendar), true),
             // Until a group of a split bucket has a steady calendar, it goes by the leader's wall clock. Nothing
-            // expires while that clock is far from its peers'.
+            // expires while that date is disputed.
             None if tx.is_split() => (context.wall_ms, None, !context.is_wall_clock_skewed),
             None => (context.time_ms, None, true),
         };

@@ -146,7 +146,7 @@ fn a_delayed_flush_outlasts_its_leader_and_comes_once() {
     assert_eq!(keys_after(&mut memory, 6_000), "2");
 }
 
-/// The group's clock stands still while all members are down.
+/// The group's clock stands still in an outage whose length is unknown.
 #[test]
 fn a_flush_that_fell_due_in_an_outage_spares_the_first_write_after_it() {
     let mut memory = Memory::new(None);

@@ -1,31 +1,45 @@
 //! What has expired while all nodes were down is gone at the first answer, in every protocol. The outage is staged by
 //! starting the nodes with later clocks.
 
+use std::net::TcpStream;
 use std::time::{Duration, SystemTime};
 
 use serde_json::{Value, json};
 
 use crate::dynamodb::{call, new_table};
 use crate::every_protocol::{http_answer, memcached_reply, redis_reply};
-use crate::harness::{Cluster, Node, Reply, Settings};
+use crate::harness::{Cluster, Node, Reply, Settings, done, eventually, torc};
 
-const DAY_MS: i64 = 86_400_000;
+const HOUR_MS: i64 = 3_600_000;
+/// Clocks can be set a day off at most, so they begin that far behind.
+const FIRST_OFFSET_MS: i64 = -24 * HOUR_MS;
 /// More items than one step of the sweep deletes.
-const ITEMS: usize = 300;
+const ITEMS: usize = 150;
 
 fn start(nodes: u16) -> Cluster {
     Cluster::start(&Settings {
         nodes,
-        top: "partitions = 8\nmemcached.bucket = \"strong\"",
+        top: &format!("partitions = 8\nmemcached.bucket = \"strong\"\nclock.offset_ms = {FIRST_OFFSET_MS}"),
         ..Settings::default()
     })
 }
 
-/// Starts the nodes with clocks that are so many days ahead, and does not wait for them to be ready.
-fn start_at(cluster: &mut Cluster, days: [i64; 3]) {
-    for (node, days) in cluster.nodes.iter_mut().zip(days) {
-        node.set("clock.offset_ms", &(days * DAY_MS).to_string());
+/// Starts the nodes with clocks that are so many hours later than at first, and waits only for their ports.
+fn start_at(cluster: &mut Cluster, hours: [i64; 3]) {
+    for (node, hours) in cluster.nodes.iter_mut().zip(hours) {
+        node.set("clock.offset_ms", &(FIRST_OFFSET_MS + hours * HOUR_MS).to_string());
         node.start();
+    }
+    for node in &cluster.nodes {
+        let addresses = [
+            node.http_address(),
+            node.resp_address(),
+            node.dynamodb_address(),
+            node.memcached_address(),
+        ];
+        eventually("the ports are open", Duration::from_secs(60), || {
+            addresses.iter().all(|address| TcpStream::connect(address).is_ok())
+        });
     }
 }
 
@@ -46,7 +60,7 @@ fn write_keys(node: &Node) {
     assert_eq!(redis_reply(node, "DBSIZE"), Reply::Integer(7));
 }
 
-fn check_keys(node: &Node, days_down: i64) {
+fn check_keys(node: &Node, hours_down: i64) {
     http_answer(|| node.get("/v1/kv/strong/string?stale")).expect(404);
     assert_eq!(redis_reply(node, "HGET hash field"), Reply::Nil);
     assert_eq!(redis_reply(node, "LLEN list"), Reply::Integer(0));
@@ -56,7 +70,7 @@ fn check_keys(node: &Node, days_down: i64) {
     let Reply::Integer(left_ms) = redis_reply(node, "PTTL lasting") else {
         panic!("a ttl is a number")
     };
-    let most_ms = (10 - days_down) * DAY_MS;
+    let most_ms = (240 - hours_down) * HOUR_MS;
     assert!((most_ms - 600_000..=most_ms).contains(&left_ms), "{left_ms}");
 }
 
@@ -67,9 +81,9 @@ fn a_lone_node_counts_each_outage_once() {
     write_keys(&cluster[0]);
     cluster.stop_all();
     // The clock goes wrong, and is then put right.
-    for (days, days_down) in [(2, 2), (2, 2), (-3, 2), (4, 4)] {
-        start_at(&mut cluster, [days; 3]);
-        check_keys(&cluster[0], days_down);
+    for (hours, hours_down) in [(20, 20), (20, 20), (5, 20), (40, 40)] {
+        start_at(&mut cluster, [hours; 3]);
+        check_keys(&cluster[0], hours_down);
         cluster.kill_all();
     }
 }
@@ -81,8 +95,8 @@ fn a_split_bucket_counts_an_outage_by_the_clocks_of_a_majority() {
     cluster.split_strong(2);
     write_keys(&cluster[0]);
     cluster.kill_all();
-    start_at(&mut cluster, [2, 2, 30]);
-    check_keys(&cluster[1], 2);
+    start_at(&mut cluster, [20, 20, 48]);
+    check_keys(&cluster[1], 20);
 }
 
 fn dynamodb(node: &Node, operation: &str, body: &Value) -> Value {
@@ -99,13 +113,18 @@ fn expired_items_are_gone_after_an_outage_and_their_stream_has_not_aged() {
     let stream = dynamodb(node, "CreateTable", &table)["TableDescription"]["LatestStreamArn"].take();
     let ttl = json!({"TableName": "Codes", "TimeToLiveSpecification": {"Enabled": true, "AttributeName": "until"}});
     dynamodb(node, "UpdateTimeToLive", &ttl);
-    let until = SystemTime::UNIX_EPOCH.elapsed().expect("a date") + Duration::from_secs(3_600);
+    let until = SystemTime::UNIX_EPOCH.elapsed().expect("a date") - Duration::from_hours(23);
     for id in 0..ITEMS {
         let item = json!({"id": {"S": id.to_string()}, "until": {"N": until.as_secs().to_string()}});
         dynamodb(node, "PutItem", &json!({"TableName": "Codes", "Item": item}));
     }
+    // A split closes the stream's first shard.
+    done(&torc(&cluster, &["bucket", "set", "ddb.", "--groups", "2"]));
+    eventually("the stream has new shards", Duration::from_secs(60), || {
+        dynamodb(node, "DescribeStream", &json!({"StreamArn": stream}))["StreamDescription"]["Shards"][1].is_object()
+    });
     cluster.kill_all();
-    start_at(&mut cluster, [2; 3]);
+    start_at(&mut cluster, [48; 3]);
     let node = &cluster[0];
     assert_eq!(dynamodb(node, "Scan", &json!({"TableName": "Codes"}))["Count"], 0);
     let described = dynamodb(node, "DescribeStream", &json!({"StreamArn": stream}));

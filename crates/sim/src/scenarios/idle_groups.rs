@@ -41,7 +41,7 @@ pub(crate) fn all_nodes_of_an_idle_group_crash(seed: u64) {
     let (mut fixture, ..) = idle(seed, 3);
     fixture.pass_ms(42_000);
     (0..NODES).for_each(|host| fixture.world.kill(host, Death::Machine, 30_000_000));
-    (0..NODES).for_each(|host| fixture.world.hosts[host].clock.offset_ms -= 60_000);
+    (0..NODES).for_each(|host| fixture.world.hosts[host].clock.offset_ms -= 3_600_000);
     fixture.pass_ms(30_000);
     fixture.until(|fixture| !fixture.leaders().is_empty());
     fixture.pass_ms(2_000);

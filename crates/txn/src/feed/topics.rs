@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use crate::model::error::{Error, Result};
 use crate::model::feed::calls::Refusal;
-use crate::model::feed::records::{PAGE_BYTES, Position, Record, Records, Topic, TopicState, header};
+use crate::model::feed::records::{PAGE_BYTES, Position, Record, Records, TOPIC_KEPT_MS, Topic, TopicState, header};
 use crate::model::feed::window::Consumer;
 use crate::model::limits::PAGE_RECORDS_MAX;
 use crate::model::names::{self, Name};
@@ -20,6 +20,14 @@ impl Tx {
         record
             .map(|record| TopicState::decode(&record).ok_or(Error::Damaged))
             .transpose()
+    }
+
+    /// True if a topic may still keep a record of this date. Records don't age in an outage, and any of the bucket's
+    /// outages may have come later.
+    pub fn may_keep_record_of(&self, wall_ms: u64) -> bool {
+        let state = self.state();
+        let kept_ms = TOPIC_KEPT_MS.saturating_add(state.root.outages.total_ms());
+        state.context.wall_ms <= wall_ms.saturating_add(kept_ms)
     }
 
     /// Opens a topic for a language. Its number is a new revision.

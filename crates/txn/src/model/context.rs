@@ -13,7 +13,7 @@ pub struct JobContext {
     pub outage_ms: u64,
     /// The leader's wall clock, for the times that clients give or see.
     pub wall_ms: u64,
-    /// The leader's clock is far from its peers'. `wall_ms` may then be late, so nothing may be deleted by it.
+    /// No majority of the nodes' clocks confirms `wall_ms`. It may then be ahead, so nothing may be deleted by it.
     pub is_wall_clock_skewed: bool,
     /// All randomness of the job comes from it.
     pub seed: u64,

@@ -15,7 +15,7 @@ use crate::state::scope::Scope;
 
 impl State {
     /// Starts the steady calendar (a date that is set from the wall clock once, then follows the group's time), unless
-    /// it has been started, the leader's clock is far off, or some member could not read it.
+    /// it has been started, the date is disputed, or some member could not read it.
     pub(crate) fn start_steady_calendar(&mut self) {
         let context = self.context;
         let serves = self.scope.group().is_some() && !self.awaits_slots();

@@ -9,7 +9,7 @@ use crate::model::head::retimed;
 use crate::model::names::{self, Name, Owner};
 use crate::model::page::Write;
 use crate::model::redirect::Need;
-use crate::model::root::Root;
+use crate::model::root::{Outages, Root};
 use crate::model::slots::{SLOTS, slot_of};
 use crate::model::statistics::Statistics;
 use crate::model::transfer::is_shipped;
@@ -181,6 +181,10 @@ impl HeldLocks {
             keys: (self.each(|grant| grant.statistics.keys * u64::from(grant.flushes == flushes))).sum(),
             flushes,
             flushes_swept: self.each(|grant| grant.flushes_swept).min().unwrap_or(0),
+            outages: Outages {
+                own_ms: 0,
+                shift_ms: self.each(|grant| grant.outage_ms).max().unwrap_or(0),
+            },
             expiry_held_until_ms: self.grants.iter().enumerate().map(held_until_ms).max().unwrap_or(0),
             ..Root::default()
         }

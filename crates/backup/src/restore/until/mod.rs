@@ -2,7 +2,7 @@
 //! and corrects each record's date to agree with it.
 //!
 //! A record has two times. Its *date* comes from the leader's wall clock, which may have been wrong. The *group's
-//! time*, the clock of the bucket's Raft group, is never wrong, but stands still while the group is down. The *offset*
+//! time*, here the running time of its Raft group, is never wrong, but stands still while that is down. The *offset*
 //! is the date minus the group's time. Under correct clocks it therefore never falls, and a date whose offset is out of
 //! line with the others was wrong.
 

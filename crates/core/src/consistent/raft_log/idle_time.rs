@@ -1,5 +1,5 @@
-//! Keeps the time of an idle group (the clock by which its keys expire) on its members' disks. So a leader change, or an
-//! outage whose length is unknown, loses about [`TIME_ENTRY_MS`] of the time before it at most.
+//! Keeps the time of an idle group (the clock by which its keys expire) on its members' disks. So a leader change, or
+//! an outage whose length is unknown, loses about [`TIME_ENTRY_MS`] of the time before it at most.
 
 use bytes::Bytes;
 

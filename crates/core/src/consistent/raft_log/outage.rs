@@ -76,7 +76,7 @@ impl RaftLog {
             return self.calendar;
         }
         // Other voters make up for a wrong clock. A sole voter has none.
-        let is_wrong = site.clock_verdict() == ClockVerdict::Outvoted && !self.has_others();
+        let is_wrong = is_outvoted(site) && !self.has_others();
         let reading = Reading {
             time_ms: self.time(site.now.time).ms(),
             date_ms: site.now.wall.0,
@@ -106,7 +106,7 @@ impl RaftLog {
         };
         // A clock that no time service has ever kept is trusted, or outages would never count on such machines.
         let is_unset = calendar.is_synchronized && site.time_service == TimeService::Unsynchronized;
-        if site.clock_verdict() == ClockVerdict::Outvoted && !active(Mutant::OutvotedClockCounts) {
+        if is_outvoted(site) && !active(Mutant::OutvotedClockCounts) {
             Estimate::Unknown
         } else if is_unset && self.has_others() && !active(Mutant::UnsetClockCounts) {
             Estimate::Pending
@@ -193,7 +193,7 @@ impl RaftLog {
         open_ms <= TOLERANCE_MS || site.now.time >= outage.majority_at.plus_ms(wait_ms)
     }
 
-    /// The earliest time for an election. A sole voter first waits for other nodes, which may show its clock to be wrong.
+    /// The earliest time for an election. A sole voter first waits for other nodes, which may outvote its clock.
     pub(super) fn earliest_election(&self, site: &Site) -> Time {
         let now = site.now.time;
         let is_early = |outage: &Outage| now < outage.restarted_at.plus_ms(CLOCKS_WAIT_MS);
@@ -235,4 +235,9 @@ impl RaftLog {
             self.clock.set_back_to(of_leader, now);
         }
     }
+}
+
+/// True if the other nodes show this one's clock to be wrong. A time service knows better: theirs may be yet to run.
+fn is_outvoted(site: &Site) -> bool {
+    site.clock_verdict() == ClockVerdict::Outvoted && site.time_service != TimeService::Synchronized
 }

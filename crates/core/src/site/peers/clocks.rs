@@ -19,6 +19,14 @@ const LEAD_MS_MAX: i64 = 2_000;
 /// By how many milliseconds this node's clock is ahead of each of some clocks, its own included, in order.
 pub(crate) struct Skews(Vec<i64>);
 
+#[derive(PartialEq, Eq, Debug)]
+pub(crate) struct ClusterDate {
+    /// What to take off this node's clock.
+    pub error_ms: i64,
+    /// Half of the clocks are well behind the result.
+    pub is_disputed: bool,
+}
+
 impl Skews {
     fn of<'a>(peers: impl Iterator<Item = &'a Peer>, now: Now) -> Self {
         let mut skews = Vec::from_iter(peers.filter_map(|peer| peer.skew_ms(now)).chain([0]));
@@ -62,17 +70,25 @@ impl Skews {
         }
     }
 
-    /// [`Self::error_ms`], if it is more than healthy clocks differ.
+    /// The date of Raft groups, from the skews of all nodes and those of the `judges`. A slow link to another data
+    /// centre looks like a small difference of clocks, so a small one counts only among the judges.
     #[must_use]
-    pub(crate) fn large_error_ms(&self) -> Option<i64> {
-        Some(self.error_ms()).filter(|error_ms| !is_near(*error_ms))
-    }
-
-    /// The error that both middle clocks show. It suits a date that is used both to count and to judge times to live.
-    #[must_use]
-    pub(crate) fn small_error_ms(&self) -> i64 {
-        let error_ms = self.error_ms().max(0) + self.expiry_error_ms().min(0);
-        if is_near(error_ms) { error_ms } else { 0 }
+    pub(crate) fn cluster_date(&self, judges: &Self) -> ClusterDate {
+        if !is_near(self.error_ms()) || !self.is_healthy() {
+            return ClusterDate {
+                error_ms: self.error_ms(),
+                is_disputed: !is_near(self.median_ms() - self.error_ms()),
+            };
+        }
+        if !judges.is_healthy() || !is_near(judges.error_ms()) {
+            return self.cluster_date(self);
+        }
+        // The date serves both to count and to judge times to live, so both middle clocks must show the error.
+        let error_ms = judges.error_ms().max(0) + judges.expiry_error_ms().min(0);
+        ClusterDate {
+            error_ms,
+            is_disputed: judges.median_ms() - error_ms > LEAD_MS_MAX,
+        }
     }
 
     /// Whether this clock is near those of a majority; `None` if no majority of at least two agrees.
@@ -210,6 +226,24 @@ mod tests {
         }
         peers.choose_judges(now);
         peers.is_clock_healthy(now)
+    }
+
+    /// Of two clocks the later one gave the date. The leader trusted it if its own was the earlier, and deleted items
+    /// early.
+    #[test]
+    fn the_date_of_groups_is_that_of_a_majority_or_is_disputed() {
+        let check = |skews: &[i64], error_ms, is_disputed| {
+            let skews = Skews(skews.to_vec());
+            assert_eq!(skews.cluster_date(&skews), ClusterDate { error_ms, is_disputed });
+        };
+        check(&[-400, -400, 0], 0, false);
+        check(&[0, 8_000, 8_000], 8_000, false);
+        check(&[-8_000, -8_000, 0], -8_000, false);
+        check(&[0, 60_000, 60_000], 60_000, false);
+        check(&[-8_000, 0], 0, false);
+        check(&[0, 8_000], 0, true);
+        check(&[-60_000, 0], -60_000, true);
+        check(&[0, 60_000], 0, true);
     }
 
     #[test]

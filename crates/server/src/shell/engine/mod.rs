@@ -14,6 +14,7 @@ mod pubsub;
 pub mod returns;
 pub mod slow_requests;
 pub mod subscriptions;
+mod time_service;
 pub mod waiters;
 
 use std::collections::VecDeque;
@@ -37,7 +38,6 @@ use torc_core::protocol::effect::{Effect, Input, Notice, Outbox};
 use torc_core::protocol::message::{Envelope, Message};
 use torc_core::protocol::work::{PaceChange, Work};
 use torc_core::site::admission::AdmissionLimits;
-use torc_core::site::clocks::TimeService;
 use torc_frontends::requests::Operation;
 use torc_store::Store;
 
@@ -391,11 +391,6 @@ impl Engine {
     /// Gives the core this node's resource usage, which gossip spreads.
     pub fn set_usage(&mut self, usage: Usage) {
         self.node.set_usage(usage);
-    }
-
-    /// Tells the core whether a time service keeps the clock.
-    pub fn set_time_service(&mut self, time_service: TimeService) {
-        self.node.set_time_service(time_service);
     }
 
     /// Gives the core a table's size, for its quota.

@@ -135,7 +135,7 @@ pub fn log(notice: &Notice, ring: &Ring, before: &Ring) {
         Notice::SteppedAside { is_aside: false } => tracing::info!("this node runs its updates again"),
         Notice::ClockSkew { ms } => tracing::error!(
             skew_ms = ms,
-            "this node's clock is off its peers': it neither writes nor expires until the clock is right"
+            "this node's clock is off its peers': it stamps no writes until the clock is right"
         ),
     }
 }

@@ -112,11 +112,15 @@ impl<W: Workload> ConsistentRun<W> {
         }
     }
 
-    /// Founds the groups, and then lets hours pass in which every second host is down and the others are paused. A
-    /// group's time stands still on a host that is down, so afterwards the groups' times may differ by hours, depending
-    /// on whether each elects a restarted host or a paused one.
+    /// Founds the groups, and then lets hours pass in which every second host is down and the others are paused. The
+    /// clocks of the former are as far ahead when they go down, so they count no outage. Afterwards the groups' times
+    /// may differ by hours, depending on whether each elects a restarted host or a paused one.
     fn let_group_times_diverge(&mut self) -> Result<(), Violation> {
         self.run_for(3_000_000)?;
+        let lead_ms = ((self.idle_until_us - self.world.now_us) / 1_000).cast_signed();
+        (self.world.hosts.iter_mut().step_by(2)).for_each(|host| host.clock.offset_ms += lead_ms);
+        self.run_for(1_500_000)?;
+        (self.world.hosts.iter_mut().step_by(2)).for_each(|host| host.clock.offset_ms -= lead_ms);
         let idle_us = self.idle_until_us - self.world.now_us;
         for host in 0..self.world.hosts.len() {
             match host % 2 {
