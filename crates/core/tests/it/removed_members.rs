@@ -74,6 +74,8 @@ fn a_member_before_the_bookmark_is_found_and_the_next_search_begins_there() {
     remove(&mut cluster, 0..2_000);
     remove(&mut cluster, 2_001..3_000);
     assert!(exists(&mut cluster).0);
+    // The replicas finish the counts that this long search has begun.
+    cluster.run_in_steps(1, 50);
     let (exists, scanned) = exists(&mut cluster);
     assert!(exists);
     assert!(scanned < 600, "{scanned} records");
