@@ -211,7 +211,7 @@ const TOP_FIELDS: &[Field] = &[
         Kind::Number(2, 31_536_000),
         "86400",
         "How long a consistent bucket keeps its [change feed](../guide/watch.md), and goes on writing it after the \
-         last watch or backup; at least twice `backup.every_hours`",
+         last watch or backup; for backups at least twice `backup.every_hours`",
     ),
     field(
         "group_bytes_max",
