@@ -238,7 +238,11 @@ fn nodes_do_not_outlive_a_killed_supervisor_whatever_clients_do() {
     let port_block = PortBlock::take();
     // The last syncs count for the time in which the nodes must be gone.
     let parent = tempfile::tempdir_in(quick_disk()).expect("a directory");
-    let dev = Dev::start(&parent.path().join("cluster"), port_block.base_port(), &[]);
+    let dev = Dev::start(
+        &parent.path().join("cluster"),
+        port_block.base_port(),
+        &["--redis", "available"],
+    );
     let _load = Load::on(&dev);
     // `end` waits two seconds at most for the nodes to be gone.
     assert_eq!(dev.end(Signal::KILL), None);
@@ -250,7 +254,7 @@ fn a_cluster_under_load_stops_cleanly() {
     let port_block = PortBlock::take();
     let parent = folder();
     let dir = parent.path().join("cluster");
-    let dev = Dev::start(&dir, port_block.base_port(), &[]);
+    let dev = Dev::start(&dir, port_block.base_port(), &["--redis", "available"]);
     let _load = Load::on(&dev);
     assert_eq!(dev.end(Signal::TERM), Some(0));
     for node in ["n1", "n2", "n3"] {
