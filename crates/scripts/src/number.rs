@@ -1,59 +1,42 @@
 //! Numbers as C reads and prints them, because Lua leaves both to C.
 
+use torc_redis::number::{argument_text, strtod};
+pub(crate) use torc_redis::number::{hexadecimal_digits, in_base, is_space};
+
 use crate::limits::NUMBER_BYTES_MAX;
 use crate::metering::meter;
 
 /// The steps of printing one digit of a fraction, which takes long arithmetic.
 const DIGIT_STEPS: usize = 8;
 
-/// C's `isspace`.
-pub(crate) fn is_space(byte: u8) -> bool {
-    byte == b' ' || (9..=13).contains(&byte)
-}
-
-/// Strips the surrounding space and the sign from a text. Returns the rest, and the sign as 1 or -1.
-pub(crate) fn unsigned(text: &[u8]) -> Option<(&str, f64)> {
+/// Strips the surrounding space from a number's text, and counts the work of reading it.
+fn trimmed(text: &[u8]) -> Option<&str> {
     if text.len() > NUMBER_BYTES_MAX {
         return None;
     }
     meter::work(4 + text.len() / 2);
-    let text = str::from_utf8(text)
-        .ok()?
-        .trim_matches(|letter| u8::try_from(letter).is_ok_and(is_space));
+    let text = str::from_utf8(text).ok()?;
+    Some(text.trim_matches(|letter| u8::try_from(letter).is_ok_and(is_space)))
+}
+
+/// Strips the surrounding space and the sign from a text. Returns the rest, and the sign as 1 or -1.
+pub(crate) fn unsigned(text: &[u8]) -> Option<(&str, f64)> {
+    let text = trimmed(text)?;
     let digits = text.strip_prefix(['-', '+']).unwrap_or(text);
     let sign = if text.starts_with('-') { -1.0 } else { 1.0 };
     (!digits.starts_with(['-', '+'])).then_some((digits, sign))
 }
 
-pub(crate) fn without_0x(digits: &str) -> Option<&str> {
-    digits.strip_prefix("0x").or(digits.strip_prefix("0X"))
-}
-
-/// `strtod` of the whole text.
+/// `strtod` of the whole text, which may have spaces around it.
 pub(crate) fn parse(text: &[u8]) -> Option<f64> {
-    let (digits, sign) = unsigned(text)?;
-    let Some(digits) = without_0x(digits) else {
-        return Some(digits.parse::<f64>().ok()?.copysign(sign));
-    };
-    let (digits, exponent) = digits.split_once(['p', 'P']).unwrap_or((digits, "0"));
-    let (whole, fraction) = digits.split_once('.').unwrap_or((digits, ""));
-    let exponent = f64::from(exponent.parse::<i32>().ok()?) - 4.0 * fraction.len() as f64;
-    Some(sign * in_base(whole.chars().chain(fraction.chars()), 16)? * exponent.exp2())
+    strtod(trimmed(text)?.as_bytes())
 }
 
-/// The number that these digits spell in a base; `None` if there is no digit, or an invalid one.
-pub(crate) fn in_base(mut digits: impl Iterator<Item = char>, base: u32) -> Option<f64> {
-    // The first 120 bits are summed exactly, so the result is rounded only once. Further digits only scale it.
-    let mut sum = u128::from(digits.next()?.to_digit(base)?);
-    let mut scale = 1.0;
-    for digit in digits {
-        let digit = digit.to_digit(base)?;
-        match sum >> 120 {
-            0 => sum = sum * u128::from(base) + u128::from(digit),
-            _ => scale *= f64::from(base),
-        }
-    }
-    Some(sum as f64 * scale)
+/// A number as an argument of a command.
+pub(crate) fn argument(number: f64) -> String {
+    let text = argument_text(number);
+    meter::work(text.len());
+    text
 }
 
 /// C's cast to `long long` as x86 does it: what does not fit becomes the lowest number.

@@ -71,15 +71,6 @@ pub(crate) fn unless_negative(limit: i64) -> u64 {
     u64::try_from(limit).unwrap_or(u64::MAX)
 }
 
-/// Parses a float as C does: an empty word is 0, and spaces may come first.
-pub(crate) fn lenient_float(word: &[u8]) -> Option<f64> {
-    if word.is_empty() {
-        Some(0.0)
-    } else {
-        number::float(word.trim_ascii_start())
-    }
-}
-
 /// How many milliseconds a blocking command with this timeout waits. A timeout of 0 gives `u64::MAX`, for ever.
 pub(crate) fn wait_ms(timeout_ms: i64) -> Result<u64> {
     /// Redis refuses a timeout whose end overflows 64 bits. This limit leaves room for the dates of five centuries.

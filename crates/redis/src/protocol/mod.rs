@@ -6,6 +6,7 @@ pub(crate) mod caller;
 pub(crate) mod channels;
 pub(crate) mod error;
 pub mod glob;
+mod grisu;
 pub mod number;
 pub(crate) mod reply;
 pub(crate) mod reserved_keys;

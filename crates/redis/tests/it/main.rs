@@ -15,6 +15,7 @@ mod lines;
 mod memcached;
 mod node_forms;
 mod notifications;
+mod numbers;
 mod operations;
 mod places;
 mod sizes;

@@ -1,6 +1,6 @@
 //! Strings, counters and bits.
 
-use torc_redis::{Memory, number};
+use torc_redis::Memory;
 
 use crate::lines::{ask, tell};
 
@@ -47,12 +47,6 @@ fn counters_keep_their_ttl_and_do_not_overflow() {
          incrbyfloat b nan; incrbyfloat b 1e999 -> ERR value is not a valid float ERR value is not a valid float
          incr c -> ERR value is not an integer or out of range",
     );
-}
-
-#[test]
-fn doubles_are_written_with_the_exponents_of_c() {
-    let texts = [1.5, 1e16, 1e17, 1e-4, -2.5e-5, f64::NEG_INFINITY].map(number::double_text);
-    assert_eq!(texts.join(" "), "1.5 10000000000000000 1e+17 0.0001 -2.5e-05 -inf");
 }
 
 #[test]

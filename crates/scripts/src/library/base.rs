@@ -217,7 +217,7 @@ fn to_number(call: &Call) -> Results {
         10 => call.any(1)?.to_number(),
         base @ 2..=36 => number::unsigned(&call.text(1)?).and_then(|(digits, sign)| {
             let digits = if base == 16 {
-                number::without_0x(digits).unwrap_or(digits)
+                number::hexadecimal_digits(digits).unwrap_or(digits)
             } else {
                 digits
             };

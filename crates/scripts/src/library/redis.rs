@@ -72,7 +72,7 @@ fn command(call: &Call) -> Result<Reply> {
     let mut held = Held::list::<Bytes>(call.count());
     for argument in call.arguments {
         words.push(match argument {
-            Value::Number(number) => number::general(*number, 17).into(),
+            Value::Number(number) => number::argument(*number).into(),
             Value::Text(text) => {
                 held.add(text.len());
                 call.vm.reserve(0)?;

@@ -37,3 +37,15 @@ fn a_script_can_answer_with_the_types_of_resp3() {
         + r#"BigNumber(b"1 2"), Verbatim(b"md :x")]"#;
     assert_eq!(eval(&mut bucket(), script), expected);
 }
+
+/// Redis 7.0 passed numbers with 17 digits, so these answers are those of Redis 8.8.
+#[test]
+fn a_number_reaches_a_command_without_noise_or_a_needless_exponent() {
+    let script = "redis.call('set', 'price', 19.99) redis.call('zadd', 'z', 1e17, 'a')
+        return {redis.call('get', 'price'), redis.call('incrby', 'n', 1e18), redis.call('incrby', 'zero', -0),
+            redis.call('zscore', 'z', 'a'), redis.call('echo', 1e-5), tostring(1e18), cjson.encode(1e-5)}";
+    assert_eq!(
+        eval(&mut bucket(), script),
+        "['19.99', 1000000000000000000, 0, '100000000000000000', '0.00001', '1e+18', '1e-05']"
+    );
+}

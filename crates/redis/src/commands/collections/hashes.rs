@@ -78,12 +78,12 @@ async fn hincrby(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
 }
 
 async fn hincrbyfloat(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
-    if words[3].float()?.is_infinite() {
+    if number::addend(&words[3]).ok_or(Error::NOT_A_FLOAT)?.is_infinite() {
         return Err(Error::fixed("ERR value is NaN or Infinity"));
     }
     let mut hash = Collection::open_hash(tx, words).await?;
     let old = hash.value(&words[2]).await?.unwrap_or(Bytes::from_static(b"0"));
-    number::float(&old).ok_or(Error::fixed("ERR hash value is not a float"))?;
+    number::addend(&old).ok_or(Error::fixed("ERR hash value is not a float"))?;
     let sum = number::float_sum(&old, &words[3]).map(Bytes::from);
     let sum = sum.ok_or(Error::fixed("ERR increment would produce NaN or Infinity"))?;
     hash.update(&words[2], &sum).await?;

@@ -5,12 +5,13 @@ use torc_txn::Kind;
 use torc_txn::limits::ITEM_BYTES;
 
 use crate::collection::{Collection, order_of};
-use crate::commands::arguments::{End, lenient_float, unless_negative};
+use crate::commands::arguments::{End, unless_negative};
 use crate::execution::flags::{GROWS, READ, WRITE};
 use crate::execution::sorting::Sorter;
 use crate::execution::spec::{ONE, Spec, spec};
 use crate::execution::tx::Tx;
 use crate::protocol::error::{Error, Result};
+use crate::protocol::number;
 use crate::protocol::reply::Reply;
 use crate::protocol::word::Word;
 
@@ -123,7 +124,10 @@ async fn sorted(source: &mut Collection<'_>, options: &Options<'_>) -> Result<Ve
             sorter.push((0, weight, element)).await;
         } else {
             tx.work(weight.as_ref().map_or(0, Bytes::len) / 1024).await;
-            let number = lenient_float(&weight.unwrap_or_default()).ok_or(NOT_A_NUMBER)?;
+            let number = match &weight.unwrap_or_default()[..] {
+                [] => 0.0,
+                text => number::float(text.trim_ascii_start()).ok_or(NOT_A_NUMBER)?,
+            };
             sorter.push((order_of(number), None, element)).await;
         }
     }

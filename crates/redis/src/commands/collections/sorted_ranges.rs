@@ -8,11 +8,12 @@ use torc_txn::Kind::SortedSet;
 
 use crate::collection::{Collection, Gap, Side, order_of};
 use crate::commands::arguments::End::{self, High, Low};
-use crate::commands::arguments::{lenient_float, ranks_of, unless_negative};
+use crate::commands::arguments::{ranks_of, unless_negative};
 use crate::execution::flags::{FAST, GROWS, READ, WRITE};
 use crate::execution::spec::{ONE, Spec, TWO, spec};
 use crate::execution::tx::Tx;
 use crate::protocol::error::{Error, Result};
+use crate::protocol::number;
 use crate::protocol::reply::Reply;
 use crate::protocol::word::Word;
 
@@ -175,7 +176,7 @@ fn gap_of_score(word: &Bytes, including: Side, excluding: Side) -> Result<Gap> {
         [b'(', score @ ..] => (excluding, score),
         score => (including, score),
     };
-    let score = lenient_float(score).ok_or(Error::fixed("ERR min or max is not a float"))?;
+    let score = number::bound(score).ok_or(Error::fixed("ERR min or max is not a float"))?;
     Ok(side.of_order(order_of(score)))
 }
 

@@ -273,7 +273,7 @@ async fn add(tx: &Tx, key: &[u8], step: i64) -> Result<Reply> {
 
 async fn incrbyfloat(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let old = read(tx, &words[1]).await?.unwrap_or(Bytes::from_static(b"0"));
-    old.float().and(words[2].float())?;
+    (number::addend(&old).and(number::addend(&words[2]))).ok_or(Error::NOT_A_FLOAT)?;
     let sum = number::float_sum(&old, &words[2]).ok_or(Error::fixed("ERR increment would produce NaN or Infinity"))?;
     update(tx, &words[1], sum.clone().into()).await?;
     Ok(Reply::bulk(sum))
