@@ -63,7 +63,7 @@ pub(crate) async fn on_read(tx: &Tx, spec: &Spec, words: &[Bytes]) {
     }
     let end = if last < 0 { words.len() } else { last as usize + 1 };
     for key in words.iter().take(end).skip(first as usize) {
-        if tx.head(key).await == Ok(None) {
+        if tx.head_front(key).await == Ok(None) {
             publish(tx, b'm', "keymiss", key);
         }
     }

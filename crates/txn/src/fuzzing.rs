@@ -89,7 +89,9 @@ fn samples(held: LockHandle) -> Vec<Request> {
     };
     #[rustfmt::skip]
     let all = vec![
-        Request::Lock(wanted.clone(), Reads { keys: vec!["key".into()], names: vec![head.clone()] }),
+        Request::Lock(wanted.clone(), Reads {
+            keys: vec!["key".into()], names: vec![head.clone()], is_no_touch: false,
+        }),
         Request::Prepare { held, primary: 3, effects: effects.clone() },
         Request::Decide { held, others: vec![4], effects: Effects { writes: of_topics, ..effects } },
         Request::Peek(head.clone()),

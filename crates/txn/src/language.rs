@@ -64,6 +64,11 @@ pub trait Language: 'static {
         None
     }
 
+    /// For a job over several groups of a split bucket: true if the keys that it declares count as used, for eviction.
+    fn uses_keys(&self, job: &Job) -> bool {
+        !job.is_no_touch()
+    }
+
     /// For a split bucket: divides a pipeline into jobs that may run in parallel. `part_of` gets the keys of each
     /// operation, and returns the number of its job, counted from 0 without gaps. The division ends where it returns
     /// `None`, and before an operation that may use keys which it does not name.

@@ -67,7 +67,8 @@ export class Details {
     // Counting takes long for a large hash of an available bucket, so the types do not wait for it.
     redraw();
     const counts = batch.map(({ key, detail }) => [COLLECTIONS[detail.type ?? ""]?.length ?? "STRLEN", key]);
-    const lengths = await send(this.bucket, counts);
+    // Listing a key must not protect it from eviction.
+    const [, ...lengths] = await send(this.bucket, [["CLIENT", "NO-TOUCH", "ON"], ...counts]);
     for (const [at, { detail }] of batch.entries()) {
       if (typeof lengths[at] === "number") detail.length = lengths[at];
     }

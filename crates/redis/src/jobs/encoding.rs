@@ -290,7 +290,8 @@ pub(crate) fn divide<'a>(job: &'a Job, part_of: &mut dyn FnMut(&[&'a [u8]]) -> O
         operation.append_to(&mut parts[part]);
         keys.clear();
     }
-    (parts.into_iter().map(|part| part.finish().declaring(first_key))).collect()
+    let parts = parts.into_iter().map(|part| part.finish().declaring(first_key));
+    (parts.map(|part| if job.is_no_touch() { part.without_touch() } else { part })).collect()
 }
 
 /// Reads the operations of a job without copying them.

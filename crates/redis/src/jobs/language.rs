@@ -59,6 +59,11 @@ impl Language for Redis {
         encoding::declare(job, visit)
     }
 
+    fn uses_keys(&self, job: &Job) -> bool {
+        let is_use = |name: &[u8]| !table::reads_no_value(name) && !job.is_no_touch();
+        job.names().any(|name| name.is("touch") || is_use(name))
+    }
+
     fn divide<'a>(&self, job: &'a Job, part_of: &mut dyn FnMut(&[&'a [u8]]) -> Option<usize>) -> Vec<Job> {
         encoding::divide(job, part_of)
     }

@@ -32,8 +32,9 @@ pub(super) async fn run(tx: &Tx, verb: u8, words: &[&[u8]], data: &Bytes, answer
         _ => return Err(BAD_LINE),
     };
     let done = match verb {
+        b'g' if request.has(b'u') => return Box::pin(tx.without_touch(get(tx, &request, answer))).await,
         b'g' => return get(tx, &request, answer).await,
-        b'e' => return describe(tx, &request, answer).await,
+        b'e' => return tx.without_touch(describe(tx, &request, answer)).await,
         b's' => {
             answer.sets += 1;
             set(tx, &request, data).await?.map(Some)

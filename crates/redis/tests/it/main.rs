@@ -6,6 +6,7 @@ mod chunks;
 mod claims;
 mod collections;
 mod dumps;
+mod eviction;
 mod fields;
 mod groups;
 mod jobs;

@@ -132,6 +132,7 @@ pub(crate) trait DynLanguage: TrimSweeper {
     fn table_of(&self, job: &Job) -> Option<Arc<str>>;
     fn later_keys<'a>(&self, job: &'a Job) -> Vec<&'a [u8]>;
     fn reads_only_fronts(&self, job: &Job) -> bool;
+    fn uses_keys(&self, job: &Job) -> bool;
     fn declare<'a>(&self, job: &'a Job, visit: &mut dyn FnMut(&[&'a [u8]]) -> bool) -> Option<Job>;
     fn divide<'a>(&self, job: &'a Job, part_of: &mut dyn FnMut(&[&'a [u8]]) -> Option<usize>) -> Vec<Job>;
     fn listed_page(&self, job: &Job) -> Option<ListedPage>;
@@ -159,6 +160,10 @@ impl<L: Language> DynLanguage for L {
 
     fn reads_only_fronts(&self, job: &Job) -> bool {
         Language::reads_only_fronts(self, job)
+    }
+
+    fn uses_keys(&self, job: &Job) -> bool {
+        Language::uses_keys(self, job)
     }
 
     fn declare<'a>(&self, job: &'a Job, visit: &mut dyn FnMut(&[&'a [u8]]) -> bool) -> Option<Job> {

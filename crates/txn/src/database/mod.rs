@@ -135,6 +135,7 @@ impl Database {
         self.blocking = is_blocking.then(|| job.clone());
         let write_set = &mut self.tx.state().write_set;
         write_set.may_write = job.may_write();
+        write_set.room.is_no_touch = job.is_no_touch();
         write_set
             .replies
             .reserve(self.last_replies_bytes.min(RESERVED_REPLIES_BYTES_MAX));

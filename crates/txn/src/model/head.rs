@@ -59,6 +59,11 @@ impl Head {
         self.expiry.is_some_and(|expiry| expiry.at_ms < time_ms)
     }
 
+    /// The revision of the last change, even of the ttl alone.
+    pub(crate) fn last_write(&self) -> u64 {
+        self.renewal.unwrap_or(self.revision)
+    }
+
     /// True for a string that lies under the id, and not in the body. [`Tx::string`](crate::Tx::string) reads either.
     #[inline]
     pub fn is_chunked(&self) -> bool {

@@ -4,8 +4,10 @@
 //! ```text
 //! in language 0:  flags | body
 //! in another:     0x80 | language | flags | body
+//! language:       is no-touch | id (7 bits)
 //! flags:          limit on replies (6 bits) | is a transaction | may write
 //! ```
+//! A no-touch job has the second form in language 0 too.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -27,6 +29,7 @@ const LIMIT_POWER_MAX: usize = 32 << 20;
 /// The first byte of a job that names its language. It can't be mistaken for flags: it would mean a limit of one step,
 /// which every release writes as a power of two.
 const LANGUAGE_FOLLOWS: u8 = LIMIT_STEPS_FROM << LIMIT_SHIFT;
+const NO_TOUCH: u8 = 0x80;
 
 pub const FEED_LANGUAGE: LanguageId = LanguageId(0x7f);
 
@@ -117,7 +120,7 @@ impl Job {
     #[inline]
     pub fn language(&self) -> LanguageId {
         match self.bytes[..] {
-            [LANGUAGE_FOLLOWS, language, ..] => LanguageId(language),
+            [LANGUAGE_FOLLOWS, language, ..] => LanguageId(language & !NO_TOUCH),
             _ => LanguageId(0),
         }
     }
@@ -138,6 +141,30 @@ impl Job {
     #[inline]
     pub fn is_transaction(&self) -> bool {
         self.flags() & TRANSACTION != 0
+    }
+
+    /// True if what the job reads and writes does not count as used, for eviction.
+    #[inline]
+    pub fn is_no_touch(&self) -> bool {
+        matches!(self.bytes[..], [LANGUAGE_FOLLOWS, language, ..] if language & NO_TOUCH != 0)
+    }
+
+    /// Makes the job [no-touch](Self::is_no_touch), unless it would get too long. Leaders before release 0.6.0 can't
+    /// read such a job.
+    #[must_use]
+    pub fn without_touch(self) -> Self {
+        let front = [LANGUAGE_FOLLOWS, self.language().0 | NO_TOUCH];
+        let bytes = Bytes::from([&front, &self.bytes[flags_at(&self.bytes)..]].concat());
+        if bytes.len() > JobLimits::LARGE.job_bytes {
+            return self;
+        }
+        let shift = if self.key.start > 0 {
+            (bytes.len() - self.bytes.len()) as u32
+        } else {
+            0
+        };
+        let key = self.key.start + shift..self.key.end + shift;
+        Self { bytes, key, ..self }
     }
 
     /// Declares the key that the job uses first, so that it can be prefetched. `find` must return a slice of the body.

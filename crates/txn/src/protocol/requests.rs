@@ -35,6 +35,9 @@ pub(crate) const SHARED_PAGE_BYTES_MAX: usize = 128 << 10;
 pub(crate) struct Reads {
     pub keys: Vec<Bytes>,
     pub names: Vec<Name>,
+    /// The keys don't count as used, for eviction. The request's job carries this.
+    #[serde(skip)]
+    pub is_no_touch: bool,
 }
 
 /// A request to a group's leader. Each variant names the [`Reply`]s that it gets, unless that is just `Done`.
@@ -221,6 +224,7 @@ impl Reads {
         Self {
             keys: self.keys.iter().filter(has_key).cloned().collect(),
             names: self.names.iter().filter(has_name).cloned().collect(),
+            is_no_touch: self.is_no_touch,
         }
     }
 }
@@ -232,7 +236,12 @@ impl Request {
             writer.set_may_write();
         }
         postcard::to_extend(self, writer.out()).expect("it has no map");
-        writer.finish()
+        match self {
+            Self::Lock(_, reads) | Self::LockInQueue { reads, .. } if reads.is_no_touch => {
+                writer.finish().without_touch()
+            }
+            _ => writer.finish(),
+        }
     }
 
     /// `None` if it is malformed.

@@ -15,7 +15,7 @@ use crate::state::job::write_set::Traces;
 use crate::tx::Tx;
 
 impl Tx {
-    /// The head of a key. A key that has expired is deleted first.
+    /// The head of a key. A key that has expired is deleted first. For eviction, this is a use of the key.
     pub async fn head(&self, key: &[u8]) -> Result<Option<Head>> {
         self.work(1).await;
         self.sample_key(key);
@@ -23,10 +23,13 @@ impl Tx {
             Some(record) => record,
             None => Box::pin(self.load_head(key)).await,
         };
-        record.map_or(Ok(None), |record| self.meet(key, &record))
+        let Some(record) = record else { return Ok(None) };
+        self.record_use(key);
+        self.meet(key, &record)
     }
 
-    /// Like [`Self::head`], but the store need not read a long string. The head's body may be cut.
+    /// Like [`Self::head`], but it is no use of the key, and the store need not read a long string. The head's body may
+    /// be cut.
     pub async fn head_front(&self, key: &[u8]) -> Result<Option<Head>> {
         self.work(1).await;
         self.sample_key(key);
@@ -250,6 +253,9 @@ impl Tx {
     }
 
     fn write_head(&self, key: &[u8], old: Option<&Head>, head: &Head, record: Bytes) {
+        if let Some(old) = old {
+            self.record_rewrite(key, old);
+        }
         let mut state = self.state();
         state.root.keys += u64::from(old.is_none());
         let change = if old.is_some() {
@@ -280,15 +286,14 @@ impl Tx {
             return Some(record.clone());
         }
         let record = state.find_unwritten(&name)?;
-        drop(state);
-        self.count_read(key, record.as_ref());
+        state.write_set.work.done += cost(record.as_ref());
         Some(record)
     }
 
     async fn load_head(&self, key: &[u8]) -> Option<Bytes> {
         let name = Name::copy_from_slice(&self.state().root.head_name(key));
         let record = self.load(&name).await;
-        self.count_read(key, record.as_ref());
+        self.state().write_set.work.done += cost(record.as_ref());
         let heads = &mut self.state().write_set.heads;
         heads.swap(0, 1);
         heads[0] = (name, record.clone());
@@ -298,18 +303,10 @@ impl Tx {
     async fn load_head_front(&self, key: &[u8]) -> Result<Option<Head>> {
         let name = Name::copy_from_slice(&self.state().root.head_name(key));
         let front = self.load_front(&name).await;
-        self.count_read(key, front.as_ref());
+        self.state().write_set.work.done += cost(front.as_ref());
         match front {
             Some(front) => self.meet_front(key, &front).await,
             None => Ok(None),
         }
-    }
-
-    #[inline]
-    fn count_read(&self, key: &[u8], record: Option<&Bytes>) {
-        if record.is_some() {
-            self.record_use(key);
-        }
-        self.state().write_set.work.done += cost(record);
     }
 }

@@ -16,6 +16,7 @@ pub(crate) mod statistics;
 pub(crate) mod steady_calendar;
 pub(crate) mod strings;
 pub(crate) mod sweep_tasks;
+mod uses;
 pub(crate) mod walk;
 pub(crate) mod watch;
 

@@ -28,6 +28,7 @@ impl Tx {
             let mut state = self.state();
             state.write_set.depth += 1;
             state.write_set.revision = None;
+            state.write_set.room.used = [0; 2];
             (state.savepoint(), state.write_set.held_bytes)
         };
         let result = run.await;

@@ -9,19 +9,11 @@ use crate::model::error::{Error, Result};
 use crate::model::limits::PAGE_RECORDS_MAX;
 use crate::model::names::{self, Name};
 use crate::model::page::Range;
-use crate::model::size_limit::Eviction;
 use crate::model::slots::slot_of;
 use crate::model::sweep::{SweepProgress, SweepResult};
 use crate::state::background::counts::SizeCount;
-use crate::state::background::key_uses::Use;
 use crate::state::scope::Scope;
 use crate::tx::Tx;
-
-/// The size limit of each of the two maps in [`KeyUses`](crate::state::background::key_uses::KeyUses). Together they
-/// take about 10 MB.
-const RECENT_KEYS_MAX: usize = 1 << 17;
-/// Counts of uses are halved after this many writes for each key of the bucket.
-const WRITES_PER_HALVING: u64 = 8;
 
 impl Tx {
     /// The size of the bucket, or of the job's group, with the job's writes; `None` if the bucket has no limit, or is
@@ -78,29 +70,6 @@ impl Tx {
     pub fn is_out_of_room(&self) -> bool {
         let was_so = self.state().write_set.room.is_exhausted;
         was_so && (self.is_coordinated() || self.size_bytes() > Some(self.state().bytes_max()))
-    }
-
-    /// Counts a use of an existing key, for eviction by LRU or LFU.
-    #[inline]
-    pub(crate) fn record_use(&self, key: &[u8]) {
-        let state = &mut *self.state();
-        if !state.has_size() || state.context.size.eviction == Eviction::Never {
-            return;
-        }
-        let uses = &mut state.uses;
-        let hash = state.root.hash(key);
-        let revision = state.root.revision;
-        if !state.write_set.room.is_new_use(hash) {
-            return;
-        }
-        if uses.recent.len() >= RECENT_KEYS_MAX
-            || revision.saturating_sub(uses.replaced_at) > WRITES_PER_HALVING * state.root.keys
-        {
-            uses.older = std::mem::take(&mut uses.recent);
-            uses.replaced_at = revision;
-        }
-        let count = uses.of(hash).count + 1;
-        uses.recent.insert(hash, Use { count, revision });
     }
 }
 

@@ -10,11 +10,11 @@ impl Tx {
     /// True if the key has certainly not changed since its group was at `revision`. The job must
     /// [declare](crate::Language::declare) the key: a transaction learns of no other key's deletion.
     pub async fn is_unchanged(&self, key: &[u8], revision: u64) -> Result<bool> {
-        let head = self.head(key).await?;
+        let head = self.without_touch(self.head(key)).await?;
         let state = self.state();
         let grant = state.scope.held_locks().and_then(|locks| locks.grant_of(slot_of(key)));
         let changed = match head {
-            Some(head) => head.renewal.unwrap_or(head.revision),
+            Some(head) => head.last_write(),
             None if active(Mutant::WatchMissesDeletion) => 0,
             None => {
                 let class = state.root.class(key);

@@ -139,13 +139,13 @@ fn unfinished(code: Code, why: &str) -> Problem {
 
 /// Why a command can't run in a request. `name` is in lower case.
 fn obstacle(name: &[u8], words: &[Bytes]) -> Option<&'static str> {
-    let is_about_others = |subcommand: &Bytes| {
-        let known = ["list", "kill", "unblock", "help"];
+    let needs_no_connection = |subcommand: &Bytes| {
+        let known = ["list", "kill", "unblock", "no-touch", "help"];
         known.iter().any(|it| subcommand.eq_ignore_ascii_case(it.as_bytes()))
     };
     match name {
         b"select" | b"torc.use" => Some("chooses a bucket, which the request has done already"),
-        b"client" if words.get(1).is_none_or(is_about_others) => None,
+        b"client" if words.get(1).is_none_or(needs_no_connection) => None,
         b"auth" | b"hello" | b"reset" | b"quit" | b"client" => {
             Some("is about its connection, which only the Redis port has")
         }

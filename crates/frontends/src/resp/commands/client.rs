@@ -1,6 +1,7 @@
 //! Connection commands: protocol version, client name and bucket.
 
 use torc_core::access::{Denied, Need};
+use torc_core::base::features;
 use torc_redis::number;
 
 use crate::resp::access;
@@ -174,9 +175,14 @@ pub(crate) fn client(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
             }
             call.reply.ok();
         }
-        // These options are accepted, and have no effect.
-        b"no-evict" | b"no-touch" if call.args.is(2, "on") || call.args.is(2, "off") => call.reply.ok(),
-        b"no-evict" | b"no-touch" => return Err(Refused::SYNTAX),
+        b"no-evict" | b"no-touch" if !call.args.is(2, "on") && !call.args.is(2, "off") => return Err(Refused::SYNTAX),
+        // No client is ever evicted, so this option has no effect.
+        b"no-evict" => call.reply.ok(),
+        b"no-touch" => {
+            // Older leaders can't read a no-touch job.
+            call.session.is_no_touch = call.args.is(2, "on") && call.host.has_feature(features::RELEASE_0_6);
+            call.reply.ok();
+        }
         _ => {
             let lines = [
                 "CLIENT CACHING (YES|NO)",
@@ -229,7 +235,7 @@ pub(super) fn own_line(call: &Call<'_>) -> String {
             .map_or(0, |subscriber| subscriber.names(kind).len())
     };
     format!(
-        "id={} addr={} laddr= fd=0 name={} age={} idle=0 flags=N db={} sub={} psub={} multi={} qbuf=0 qbuf-free=0 \
+        "id={} addr={} laddr= fd=0 name={} age={} idle=0 flags={} db={} sub={} psub={} multi={} qbuf=0 qbuf-free=0 \
          events=r cmd={} user={} resp={} lib-name={} lib-ver={} tot-cmds={}\n",
         session.id,
         session.address,
@@ -237,6 +243,7 @@ pub(super) fn own_line(call: &Call<'_>) -> String {
         call.host
             .activity_of(session.id)
             .map_or(0, |activity| activity.age_seconds),
+        if session.is_no_touch { 'T' } else { 'N' },
         session.database(),
         count(SubscriptionKind::Channel),
         count(SubscriptionKind::Pattern),

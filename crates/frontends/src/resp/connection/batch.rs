@@ -71,7 +71,8 @@ impl Connection {
             && let Some(run) = JobRun::blocking(bucket, args)
         {
             self.close_batch();
-            return self.push_job(run);
+            let is_no_touch = self.session.is_no_touch;
+            return self.push_job(JobRun { is_no_touch, ..run });
         }
         let batch = self.batch_for(bucket, bytes, spec.has(SCRIPT), host);
         batch.builder.push_for(caller.as_ref(), args.words());
@@ -229,6 +230,7 @@ impl Connection {
                 came_at: Some(next.came_at),
                 since_us: next.since_us,
                 is_stale: next.is_stale,
+                is_no_touch: self.session.is_no_touch,
                 by_key: next.by_key,
                 interleaved: next.interleaved,
                 extra_ms: next.extra_ms,

@@ -342,7 +342,8 @@ impl Connection {
                 if next.is_none() {
                     Writer { out, protocol }.error(MISFIT);
                 }
-                return next;
+                let is_no_touch = run.is_no_touch;
+                return next.map(|next| JobRun { is_no_touch, ..next });
             }
             (JobPurpose::Mixed(own), Reply::Array(replies)) => self.splice(own, replies, protocol),
             (_, reply) => Writer { out, protocol }.reply(reply),

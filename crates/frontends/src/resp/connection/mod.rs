@@ -270,6 +270,7 @@ impl Connection {
             CommandPlan::Replying(wanted) => self.set_replying(wanted),
             CommandPlan::Transaction(transaction) => self.admit_transaction(transaction, host),
             CommandPlan::Job(run) => self.push_job(JobRun {
+                is_no_touch: self.session.is_no_touch,
                 came_at: Some(host.now()),
                 since_us: host.time_us(),
                 ..run

@@ -43,6 +43,8 @@ pub(crate) struct JobRun {
     pub purpose: JobPurpose,
     /// True if a follower may run the job, on stale data.
     pub is_stale: bool,
+    /// True if the connection had CLIENT NO-TOUCH on when it made the job.
+    pub is_no_touch: bool,
     /// True if only the commands of the same hash slot must keep their order.
     pub by_key: bool,
     /// Replies that have come before those of earlier commands.
@@ -88,6 +90,7 @@ impl JobRun {
             reply_bytes_min: 0,
             purpose,
             is_stale: false,
+            is_no_touch: false,
             by_key: false,
             early: EarlyReplies::default(),
             interleaved: Interleaved::default(),
@@ -140,6 +143,9 @@ impl JobRun {
         if self.since.is_some() {
             // The first attempt has counted all commands.
             job = job.counting(0);
+        }
+        if self.is_no_touch {
+            job = job.without_touch();
         }
         let waited_ms = now.0.saturating_sub(self.since.get_or_insert(now).0);
         Call {

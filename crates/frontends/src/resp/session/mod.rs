@@ -53,6 +53,8 @@ pub(crate) struct Session {
     pub options: Options,
     /// READONLY: followers may answer its reads.
     pub reads_stale: bool,
+    /// CLIENT NO-TOUCH: only TOUCH counts as a use of a key, for eviction.
+    pub is_no_touch: bool,
     /// How many nodes hold the connection's last acknowledged write, for WAIT.
     pub last_written_at: u8,
     /// Between MULTI and EXEC.
@@ -111,6 +113,7 @@ impl Session {
                 ..Options::default()
             },
             reads_stale: false,
+            is_no_touch: false,
             last_written_at: 0,
             transaction: None,
             watches: Watches::default(),

@@ -360,3 +360,17 @@ fn a_command_whose_reply_has_no_room_is_refused_in_its_place_among_early_replies
     let keys = calls(&client)[1].job.commands().map(|words| words[1].clone());
     assert_eq!(Vec::from_iter(keys), ["c"]);
 }
+
+#[test]
+fn no_touch_marks_the_jobs_that_follow_it_once_all_nodes_can_read_that() {
+    for has_old_member in [false, true] {
+        let mut client = client();
+        client.world.has_old_member = has_old_member;
+        client.world.submitted.clear();
+        client.give(b"GET a\r\nCLIENT NO-TOUCH ON\r\nSET a 1\r\nCLIENT NO-TOUCH OFF\r\nGET a\r\n");
+        client.settle();
+        assert_eq!(client.taken(), "$-1\r\n+OK\r\n+OK\r\n+OK\r\n$1\r\n1\r\n");
+        let marks = calls(&client).into_iter().map(|call| call.job.is_no_touch());
+        assert_eq!(Vec::from_iter(marks), [false, !has_old_member, false]);
+    }
+}

@@ -26,7 +26,7 @@ pub(crate) const SPECS: &[Spec] = &[
     spec!("object", -2, READ, SECOND, "generic", object, "ENCODING: Redis's nearest word for how a key is stored"),
     spec!("rename", 3, WRITE, TWO, "generic", rename, "Gives a key another name"),
     spec!("renamenx", 3, WRITE | FAST, TWO, "generic", renamenx, "Gives a key a name that no key has"),
-    spec!("touch", -2, READ | FAST, ALL, "generic", exists, "How many of the keys are there"),
+    spec!("touch", -2, READ | FAST, ALL, "generic", touch, "Counts the keys as used; answers how many are there"),
     spec!("type", 2, READ | FAST, ONE, "generic", kind, "The type of a key, or none"),
     spec!("unlink", -2, WRITE | FAST, ALL, "generic", del, "DEL by another name"),
     spec!("torc.revision", 2, READ | FAST, ONE, "torc", revision, "The revision of a key: its ETag, or a lock's token"),
@@ -49,6 +49,17 @@ async fn exists(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     Ok(Reply::count(count))
 }
 
+async fn touch(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    let mut count = 0;
+    for key in &words[1..] {
+        if tx.head_front(key).await?.is_some() {
+            tx.touch(key);
+            count += 1;
+        }
+    }
+    Ok(Reply::count(count))
+}
+
 async fn kind(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let head = tx.head_front(&words[1]).await?;
     Ok(Reply::status(head.map_or("none", |head| type_name(head.kind))))
@@ -56,7 +67,7 @@ async fn kind(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
 
 async fn revision(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     Ok(tx
-        .head(&words[1])
+        .head_front(&words[1])
         .await?
         .map_or(Reply::Nil, |head| Reply::unsigned(head.revision)))
 }
@@ -171,7 +182,7 @@ async fn object(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
             "REFCOUNT <key>",
         ]));
     };
-    match (tx.head(key).await?, command) {
+    match (tx.without_touch(tx.head(key)).await?, command) {
         (None, _) => Ok(Reply::Nil),
         (Some(head), ObjectCommand::Encoding) => Ok(Reply::bulk(encoding(&head))),
         (Some(_), ObjectCommand::RefCount) => Ok(Reply::Integer(1)),

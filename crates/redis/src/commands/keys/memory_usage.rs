@@ -30,7 +30,10 @@ async fn memory(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
         MemoryCommand::Usage { samples: None } => SAMPLES,
         MemoryCommand::Usage { samples: Some(count) } => unless_zero(count.try_into().map_err(|_| Error::SYNTAX)?),
     };
-    let key = &words[2];
+    tx.without_touch(usage(tx, &words[2], samples)).await
+}
+
+async fn usage(tx: &Tx, key: &Bytes, samples: u64) -> Result<Reply> {
     let Some(head) = tx.head(key).await? else {
         return Ok(Reply::Nil);
     };

@@ -227,3 +227,20 @@ fn while_a_lock_holds_up_deleted_elements_nothing_is_evicted_in_vain() {
         assert!(stored(&bucket)[1] <= size.bytes_max / 2, "{command}");
     }
 }
+
+#[test]
+fn a_survey_of_several_groups_is_no_use_of_their_keys() {
+    for (job, left) in [
+        (pipeline("MGET a b"), "[nil 1]"),
+        (pipeline("TOUCH a b").without_touch(), "[nil 1]"),
+        (pipeline("EXISTS a b"), "[1 nil]"),
+        (pipeline("MGET a b").without_touch(), "[1 nil]"),
+    ] {
+        let mut bucket = cache(Bucket::of_two_groups(), Eviction::AllKeysLru);
+        ask(&mut bucket.groups[0], "SET b 1; SET c 1; GET c");
+        bucket.run(job.clone(), |_| {});
+        bucket.groups[0].context.size.bytes_max = 2 * (stored(&bucket)[0] - 1);
+        bucket.groups[0].sweep();
+        assert_eq!(ask(&mut bucket.groups[0], "MGET c b"), left, "{job:?}");
+    }
+}

@@ -52,6 +52,7 @@ impl CoordinatorTask {
                     reads.keys.extend(named.iter().map(|key| job.as_bytes().slice_ref(key)));
                     true
                 });
+                reads.is_no_touch = context.has_release_0_6 && !language.uses_keys(&job);
             }
             let page = (languages.find(job.language())).and_then(|language| language.listed_page(&job));
             let page = if context.has_split_recovery { page } else { None };

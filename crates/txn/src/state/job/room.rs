@@ -11,8 +11,10 @@ pub(crate) struct Room {
     /// Eviction could not bring the bucket under its size limit. While it is above, operations that add data are
     /// refused.
     pub is_exhausted: bool,
-    /// The hashes of the last two keys whose use was counted.
-    used: [u64; 2],
+    /// What the job reads and writes now does not count as used.
+    pub is_no_touch: bool,
+    /// The hashes of the last two keys whose use the running operation has counted.
+    pub used: [u64; 2],
 }
 
 impl Room {

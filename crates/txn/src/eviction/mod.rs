@@ -1,30 +1,21 @@
 //! Eviction: a bucket above its size deletes keys before each job that may write, by one of Redis's policies.
 //!
-//! Heads, the keys' main records, are stored in the order of their hashes, so the next few are a fair sample. The
-//! policy picks the victims from that sample. A key's revision tells when it was written. Reads are known only to the
-//! leader, and only for recently used keys.
-//!
 //! Each group of a split bucket keeps to its share of the size by itself. It evicts no key whose slot is locked.
+
+mod victims;
 
 use bytes::Bytes;
 
 use crate::expiry::orphans::{has_cleanups, run_cleanups_now, run_latest_cleanup};
 use crate::model::events::KeyChange;
 use crate::model::head::Head;
-use crate::model::limits::{PAGE_RECORDS_MAX, PIPELINE_BYTES, PIPELINE_WORK};
-use crate::model::names::{self, ExpiryEntry, NameRange};
+use crate::model::limits::{PIPELINE_BYTES, PIPELINE_WORK};
 use crate::model::size_limit::Eviction;
-use crate::model::slots::SLOTS;
 use crate::model::sweep::{SweepProgress, SweepResult};
-use crate::state::background::sweep::ExpiryCursor;
 use crate::state::job::write_set::Traces;
 use crate::tx::Tx;
-use crate::tx::walk::Walk;
+use victims::victims;
 
-/// At most one in this many sampled keys is evicted. Redis samples as many.
-const SAMPLES_PER_KEY: u64 = 5;
-const SAMPLE_KEYS_MIN: u64 = 16;
-const SAMPLE_KEYS_MAX: u64 = 500;
 /// What a writer may spend on sweeping trimmed elements (cut off a collection, but still stored), before it evicts a
 /// collection instead.
 const SWEEP_BUDGET: Budget = Budget {
@@ -41,14 +32,6 @@ const CATCH_UP_BUDGET: Budget = Budget {
 struct Budget {
     work: usize,
     written_bytes: usize,
-}
-
-/// The keys to evict next, the best victim first.
-#[derive(Default)]
-struct Victims {
-    pub keys: Vec<(Bytes, Head)>,
-    /// Further keys may become evictable later, such as when their slots are unlocked.
-    are_more_to_come: bool,
 }
 
 /// How an attempt to make room has ended.
@@ -90,7 +73,7 @@ async fn unchecked(tx: &Tx, eviction: impl Future<Output = bool>) -> bool {
         }
         std::mem::replace(&mut state.write_set.access.is_unchecked, true)
     };
-    let is_done = eviction.await;
+    let is_done = tx.without_touch(eviction).await;
     tx.state().write_set.access.is_unchecked = was_unchecked;
     is_done
 }
@@ -175,23 +158,6 @@ async fn catch_up(tx: &Tx) -> bool {
     true
 }
 
-/// Chooses the keys to evict from a bucket that has grown to `bytes`.
-async fn victims(tx: &Tx, eviction: Eviction, bytes: u64) -> Victims {
-    let keys = tx.state().own_keys();
-    let keys_over = (bytes - tx.state().bytes_max()).div_ceil((bytes / keys.max(1)).max(1));
-    let sample_keys = keys_over
-        .saturating_mul(SAMPLES_PER_KEY)
-        .clamp(SAMPLE_KEYS_MIN, SAMPLE_KEYS_MAX);
-    let sampled = match eviction {
-        Eviction::Never | Eviction::VolatileTtl => Victims::default(),
-        _ => least_wanted(tx, eviction, sample_keys).await,
-    };
-    if sampled.keys.is_empty() && eviction.is_volatile() {
-        return first_to_expire(tx, keys_over.min(sample_keys / SAMPLES_PER_KEY)).await;
-    }
-    sampled
-}
-
 fn evict(tx: &Tx, victims: Vec<(Bytes, Head)>, mut bytes_over: u64) {
     for (key, head) in victims {
         let mut state = tx.state();
@@ -202,95 +168,4 @@ fn evict(tx: &Tx, victims: Vec<(Bytes, Head)>, mut bytes_over: u64) {
             return;
         }
     }
-}
-
-/// The names of the heads in the job's slots.
-fn own_heads(tx: &Tx) -> NameRange {
-    let slots = tx.slots();
-    let from_slot = |slot| tx.heads_from(names::place_in(slot, 0));
-    let (start, end) = from_slot(slots.first);
-    let end = if slots.end < SLOTS { from_slot(slots.end).0 } else { end };
-    NameRange { start, end }
-}
-
-/// Samples the next `sample_keys` heads, and returns those that the policy ranks lowest.
-async fn least_wanted(tx: &Tx, eviction: Eviction, sample_keys: u64) -> Victims {
-    let NameRange { start, end } = own_heads(tx);
-    let mut sample = Vec::new();
-    let mut seen = 0;
-    let mut has_met_lock = false;
-    let from = tx.state().uses.sample_from.clone().clamp(start.clone(), end.clone());
-    for (start, end) in [(from.clone(), end), (start, from)] {
-        let mut walk = Walk::new(start, end, sample_keys as u32);
-        while seen < sample_keys
-            && let Some((name, record)) = walk.next(tx).await
-        {
-            seen += 1;
-            tx.state().uses.sample_from = [&name[..], &[0]].concat().into();
-            if tx.may_clean(&name) {
-                sample.extend(names::split_head(&name).map(|(_, key)| (key, record)));
-            } else {
-                has_met_lock = true;
-            }
-        }
-    }
-    let live = sample
-        .into_iter()
-        .filter_map(|(key, record)| Some((tx.meet(&key, &record).ok()??, key)));
-    let mut candidates = Vec::from_iter(live.filter(|(head, _)| head.expiry.is_some() || !eviction.is_volatile()));
-    let state = tx.state();
-    candidates.sort_by_cached_key(|(head, key)| {
-        let used = state.uses.of(state.root.hash(key));
-        let last = used.revision.max(head.renewal.unwrap_or(head.revision));
-        // A key that alone exceeds the size must be evicted in any case, so it goes first.
-        let fits = (key.len() + head.value_bytes()) as u64 <= state.bytes_max();
-        match eviction {
-            Eviction::AllKeysLru | Eviction::VolatileLru => (fits, 0, last),
-            Eviction::AllKeysLfu | Eviction::VolatileLfu => (fits, used.count, last),
-            _ => (fits, 0, 0),
-        }
-    });
-    candidates.truncate((candidates.len() / SAMPLES_PER_KEY as usize).max(1));
-    Victims {
-        keys: candidates.into_iter().map(|(head, key)| (key, head)).collect(),
-        are_more_to_come: has_met_lock,
-    }
-}
-
-async fn first_to_expire(tx: &Tx, count: u64) -> Victims {
-    let generation = tx.state().root.generation();
-    let from = tx.state().sweep.expiries_from.clone();
-    let start = names::expiry(generation, from.at_ms, &from.key);
-    let end = names::expiry(generation, u64::MAX, &[]);
-    let mut walk = Walk::new(start, end, count as u32);
-    let mut victims = Victims::default();
-    let mut taken = 0;
-    let mut passed = 0;
-    while taken < count
-        && passed < PAGE_RECORDS_MAX
-        && let Some((name, _)) = walk.next(tx).await
-    {
-        let Some(ExpiryEntry { at_ms, key }) = names::split_expiry(&name) else {
-            taken += 1;
-            continue;
-        };
-        let key = name.slice_ref(key);
-        if taken == 0 && !victims.are_more_to_come && tx.state().write_set.expired.is_empty() {
-            // The next scan need not skip the entries that evictions have deleted, or whose slots have moved away.
-            tx.state().sweep.expiries_from = ExpiryCursor {
-                at_ms,
-                key: key.clone(),
-            };
-        }
-        if !tx.may_clean(&name) {
-            passed += 1;
-            victims.are_more_to_come |= !tx.has_left(&name) || passed == PAGE_RECORDS_MAX;
-            continue;
-        }
-        taken += 1;
-        if let Ok(Some(head)) = tx.head(&key).await {
-            victims.keys.push((key, head));
-        }
-    }
-    victims
 }

@@ -1,0 +1,58 @@
+//! What counts as a *use* of a key, for eviction by LRU and LFU: reading or writing it with [`Tx::head`], unless the
+//! job is [no-touch](crate::Job::without_touch). Scans and [`Tx::head_front`] never count.
+
+use crate::model::head::Head;
+use crate::model::size_limit::Eviction;
+use crate::state::leader::State;
+use crate::tx::Tx;
+
+impl Tx {
+    /// Runs a part of a job whose reads and writes don't count as uses.
+    pub async fn without_touch<T>(&self, run: impl Future<Output = T>) -> T {
+        let was_no_touch = std::mem::replace(&mut self.state().write_set.room.is_no_touch, true);
+        let result = run.await;
+        self.state().write_set.room.is_no_touch = was_no_touch;
+        result
+    }
+
+    /// Counts a use of an existing key, even in a no-touch job.
+    pub fn touch(&self, key: &[u8]) {
+        let state = &mut *self.state();
+        if !evicts(state) {
+            return;
+        }
+        let hash = state.root.hash(key);
+        if state.write_set.room.is_new_use(hash) {
+            state.uses.record(hash, state.root.revision, state.root.keys);
+        }
+    }
+
+    /// Counts a use of an existing key, unless the job is no-touch.
+    #[inline]
+    pub(crate) fn record_use(&self, key: &[u8]) {
+        let counts = {
+            let state = self.state();
+            state.has_size() && !state.write_set.room.is_no_touch
+        };
+        if counts {
+            self.touch(key);
+        }
+    }
+
+    /// Notes that the running operation replaces the head `old`. Its new revision would make the key look used.
+    #[inline]
+    pub(super) fn record_rewrite(&self, key: &[u8], old: &Head) {
+        let state = &mut *self.state();
+        if state.write_set.room.is_no_touch && evicts(state) {
+            let hash = state.root.hash(key);
+            let revision = state.revision();
+            state
+                .uses
+                .ignore_write(hash, old.last_write(), revision, state.root.keys);
+        }
+    }
+}
+
+fn evicts(state: &State) -> bool {
+    state.has_size() && state.context.size.eviction != Eviction::Never
+}
