@@ -7,8 +7,8 @@ pub(crate) enum Frame {
     Incomplete,
     /// A command line without its line ending, and its data block.
     Command(Bytes, Bytes),
-    /// A command whose data block has this many bytes, which is too many. The data is skipped.
-    TooLarge(usize),
+    /// The line of a storage command whose data block is too long for any bucket. The data is skipped.
+    TooLarge(Bytes),
     /// A binary request that gets this error. Its body is skipped.
     Refused(String),
     /// A protocol error that ends the connection: the start of the next command is unknown, and a value might run as

@@ -1,7 +1,7 @@
 //! memcached's framing: where a command and its data end. The bucket's leader parses the rest
 //! (`torc_redis::memcached`).
 
-use bytes::{Buf, BytesMut};
+use bytes::{Buf, Bytes, BytesMut};
 use torc_redis::memcached::{number, words_of};
 
 use crate::memcached::binary::header::{HEADER_BYTES, Header, Operation, REQUEST_MAGIC};
@@ -57,10 +57,24 @@ impl Framer {
         };
         responder.begin(header.tag);
         let end = HEADER_BYTES + header.body_bytes;
-        match requests::check(&header, data_bytes_max) {
+        let value_start = HEADER_BYTES + header.extras_bytes + header.key_bytes;
+        let is_too_large = end.saturating_sub(value_start) > data_bytes_max;
+        match requests::check(&header) {
             Err(refused) => {
                 self.skipped = end;
                 refused
+            }
+            Ok(Operation::Authenticate) if is_too_large => {
+                self.skipped = end;
+                Frame::Refused("CLIENT_ERROR the credentials are too long".into())
+            }
+            Ok(operation) if is_too_large && input.len() >= value_start => {
+                self.skipped = end;
+                let front = Bytes::copy_from_slice(&input[HEADER_BYTES..value_start]);
+                match requests::translate(operation, &header, front) {
+                    Frame::Command(line, _) => Frame::TooLarge(line),
+                    other => other,
+                }
             }
             Ok(_) if input.len() < end => Frame::Incomplete,
             Ok(Operation::Authenticate) if responder.awaits_leader() => Frame::TooEarly,
@@ -95,10 +109,10 @@ impl Framer {
             Err(broken) => return broken,
         };
         let end = start + data_bytes.map_or(0, |bytes| bytes + 2);
-        if let Some(bytes) = data_bytes.filter(|bytes| *bytes > data_bytes_max) {
+        if data_bytes > Some(data_bytes_max) {
             self.searched = 0;
             self.skipped = end;
-            return Frame::TooLarge(bytes);
+            return Frame::TooLarge(Bytes::copy_from_slice(line));
         } else if input.len() < end {
             return Frame::Incomplete;
         }

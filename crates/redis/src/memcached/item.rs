@@ -44,6 +44,10 @@ pub(super) enum Mode {
 pub(super) struct Store<'a> {
     pub mode: Mode,
     pub data: &'a Bytes,
+    /// The length that the command's line gives. The client's node leaves out data that is too long for any bucket.
+    pub data_bytes: usize,
+    /// If the value finds no room, the old item is deleted, as in memcached, so that it is not served in its place.
+    pub drops_outdated: bool,
     pub flags: u64,
     pub time: i64,
     pub compare: Option<u64>,
@@ -55,8 +59,10 @@ pub(super) struct Store<'a> {
 }
 
 /// Why nothing was written.
-#[derive(Clone, Copy)]
 pub(super) enum NotWritten {
+    /// The value is too large, or the bucket or the disk is full. This is no error of the operation, which would roll
+    /// back the deletion of the old item.
+    NoRoom(Error),
     NotStored,
     Exists,
     NotFound,
@@ -174,6 +180,23 @@ impl Item {
 
 impl Store<'_> {
     pub(super) async fn run(&self, tx: &Tx, key: &[u8]) -> Result<std::result::Result<Item, NotWritten>> {
+        let error = match self.store(tx, key).await {
+            Err(error) if error != Error::DAMAGED => error,
+            stored => return stored,
+        };
+        if self.drops_outdated && tx.head_front(key).await?.is_some_and(|head| head.kind == Kind::String) {
+            tx.remove(key).await?;
+        }
+        Ok(Err(NotWritten::NoRoom(error)))
+    }
+
+    /// Fails only before it has written anything.
+    async fn store(&self, tx: &Tx, key: &[u8]) -> Result<std::result::Result<Item, NotWritten>> {
+        if self.data.is_empty() && self.data_bytes > 0 {
+            let bytes = self.data_bytes;
+            let bytes_max = tx.context().value_bytes_max;
+            return Err(torc_txn::Error::ValueTooLong { bytes, bytes_max }.into());
+        }
         let is_blind = self.mode == Mode::Set && self.compare.is_none();
         let old = match if is_blind { None } else { tx.head(key).await? } {
             Some(head) if head.kind != Kind::String => {

@@ -37,7 +37,8 @@ pub(super) async fn run(tx: &Tx, verb: u8, words: &[&[u8]], data: &Bytes, answer
         b'e' => return tx.without_touch(describe(tx, &request, answer)).await,
         b's' => {
             answer.sets += 1;
-            set(tx, &request, data).await?.map(Some)
+            let data_bytes = number(words[1]).ok_or(BAD_LINE)?;
+            set(tx, &request, data, data_bytes).await?.map(Some)
         }
         b'd' => delete(tx, &request).await?.map(|()| None),
         _ => count(tx, &request).await?.map(Some),
@@ -46,6 +47,7 @@ pub(super) async fn run(tx: &Tx, verb: u8, words: &[&[u8]], data: &Bytes, answer
         Ok(_) if request.has(b'q') => {}
         Ok(Some(item)) if verb == b'a' && request.has(b'v') => request.answer_value(tx, &item, "", answer),
         Ok(item) => request.answer(tx, "HD", item.as_ref(), "", answer),
+        Err(NotWritten::NoRoom(error)) => answer.refusal = Some(error),
         Err(NotWritten::NotStored) => request.answer(tx, "NS", None, "", answer),
         Err(NotWritten::Exists) => request.answer(tx, "EX", None, "", answer),
         Err(NotWritten::NotFound) => request.answer(tx, "NF", None, "", answer),
@@ -194,7 +196,12 @@ async fn describe(tx: &Tx, request: &Request<'_>, answer: &mut Answer) -> Result
     Ok(())
 }
 
-async fn set(tx: &Tx, request: &Request<'_>, data: &Bytes) -> Result<std::result::Result<Item, NotWritten>> {
+async fn set(
+    tx: &Tx,
+    request: &Request<'_>,
+    data: &Bytes,
+    data_bytes: usize,
+) -> Result<std::result::Result<Item, NotWritten>> {
     let mode = match &request.word(b'M').unwrap_or(b"S").to_ascii_uppercase()[..] {
         b"S" => Mode::Set,
         b"E" => Mode::Add,
@@ -206,6 +213,8 @@ async fn set(tx: &Tx, request: &Request<'_>, data: &Bytes) -> Result<std::result
     let store = Store {
         mode,
         data,
+        data_bytes,
+        drops_outdated: mode == Mode::Set,
         flags: request.number::<u32>(b'F')?.unwrap_or(0).into(),
         time: request.number(b'T')?.unwrap_or(0),
         compare: request.number(b'C')?,

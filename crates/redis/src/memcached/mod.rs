@@ -69,6 +69,8 @@ pub struct Answer {
     pub hits: u64,
     pub misses: u64,
     pub sets: u64,
+    /// The client gets this error instead, although the command may have deleted an item.
+    refusal: Option<Error>,
 }
 
 impl Answer {
@@ -111,6 +113,9 @@ async fn run(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
         }
         [name, rest @ ..] => text::run(tx, name, rest, data, &mut answer).await?,
         [] => return Err(UNKNOWN),
+    }
+    if let Some(error) = answer.refusal {
+        return Ok(error.into());
     }
     let counts = [answer.hits, answer.misses, answer.sets].map(Reply::unsigned);
     Ok(Reply::Array(

@@ -33,7 +33,9 @@ pub(super) async fn run(tx: &Tx, name: &[u8], words: &[&[u8]], data: &Bytes, ans
         }
         // `noreply` is an option only after other words, since a key may have that name too.
         (_, [words @ .., b"noreply"]) if !words.is_empty() || name == b"flush_all" => {
-            change(tx, name, words, data, answer).await.map(drop)
+            change(tx, name, words, data, answer).await?;
+            answer.refusal = None;
+            Ok(())
         }
         _ => {
             let line = change(tx, name, words, data, answer).await?;
@@ -107,7 +109,7 @@ async fn change(tx: &Tx, name: &[u8], words: &[&[u8]], data: &Bytes, answer: &mu
             flush_in(tx, delay_ms.max(0) as u64).await?;
             "OK".to_owned()
         }
-        (_, [key, flags, time, _, compare @ ..]) => {
+        (_, [key, flags, time, length, compare @ ..]) => {
             let (mode, compare) = match (name, compare) {
                 (b"set", []) => (Mode::Set, None),
                 (b"add", []) => (Mode::Add, None),
@@ -122,6 +124,8 @@ async fn change(tx: &Tx, name: &[u8], words: &[&[u8]], data: &Bytes, answer: &mu
             let store = Store {
                 mode,
                 data,
+                data_bytes: field(length)?,
+                drops_outdated: name == b"set",
                 flags,
                 time,
                 compare,
@@ -132,6 +136,10 @@ async fn change(tx: &Tx, name: &[u8], words: &[&[u8]], data: &Bytes, answer: &mu
             answer.sets += 1;
             match store.run(tx, checked(key)?).await? {
                 Ok(_) => "STORED",
+                Err(NotWritten::NoRoom(error)) => {
+                    answer.refusal = Some(error);
+                    ""
+                }
                 Err(NotWritten::NotStored) => "NOT_STORED",
                 Err(NotWritten::Exists) => "EXISTS",
                 Err(NotWritten::NotFound) => "NOT_FOUND",

@@ -167,3 +167,15 @@ fn a_quiet_delete_with_a_time_deletes_and_says_nothing() {
     assert_eq!(say(&mut memory, "delete k 10 noreply", ""), "");
     assert_eq!(say(&mut memory, "get k", ""), "END|");
 }
+
+#[test]
+fn a_set_into_a_full_bucket_deletes_the_outdated_item_but_no_key_of_another_type() {
+    let mut memory = Memory::new(None);
+    ask(&mut memory, "MSET set old added old; HSET hash f v");
+    memory.context.is_full = true;
+    for line in ["set set 0 0 3", "add added 0 0 3", "set hash 0 0 3"] {
+        let answer = say(&mut memory, line, "new");
+        assert!(answer.starts_with("DISKFULL"), "{answer}");
+    }
+    assert_eq!(ask(&mut memory, "MGET set added; HLEN hash"), "[nil old] 1");
+}

@@ -15,7 +15,7 @@ const NO_CREATION: u32 = u32::MAX;
 ///
 /// # Errors
 /// The frame that stands for the refused request.
-pub(crate) fn check(header: &Header, value_bytes_max: usize) -> Result<Operation, Frame> {
+pub(crate) fn check(header: &Header) -> Result<Operation, Frame> {
     let Header {
         extras_bytes,
         key_bytes,
@@ -52,18 +52,17 @@ pub(crate) fn check(header: &Header, value_bytes_max: usize) -> Result<Operation
         Err(Frame::Refused(format!(
             "CLIENT_ERROR a key may have {KEY_BYTES_MAX} bytes"
         )))
-    } else if value_bytes > value_bytes_max {
-        Err(Frame::TooLarge(value_bytes))
     } else {
         Ok(operation)
     }
 }
 
-/// Translates a request that has passed [`check`].
+/// Translates a request that has passed [`check`]. `body` may end before the value.
 pub(crate) fn translate(operation: Operation, header: &Header, mut body: Bytes) -> Frame {
     let mut extras = body.split_to(header.extras_bytes);
     let key = body.split_to(header.key_bytes);
     let value = body;
+    let value_bytes = header.body_bytes - header.extras_bytes - header.key_bytes;
     let key_flag = if header.tag.wants_key() { " k" } else { "" };
     let compare = match header.cas {
         0 => String::new(),
@@ -85,11 +84,11 @@ pub(crate) fn translate(operation: Operation, header: &Header, mut body: Bytes) 
             };
             let flags = extras.get_u32();
             let time = extras.get_u32();
-            let rest = format!("{} M{mode} F{flags} T{time} c{compare}", value.len());
+            let rest = format!("{value_bytes} M{mode} F{flags} T{time} c{compare}");
             meta_line("ms", &key, &rest)
         }
-        Operation::Append => meta_line("ms", &key, &format!("{} MA c{compare}", value.len())),
-        Operation::Prepend => meta_line("ms", &key, &format!("{} MP c{compare}", value.len())),
+        Operation::Append => meta_line("ms", &key, &format!("{value_bytes} MA c{compare}")),
+        Operation::Prepend => meta_line("ms", &key, &format!("{value_bytes} MP c{compare}")),
         Operation::Delete => meta_line("md", &key, &compare),
         Operation::Increment | Operation::Decrement => {
             let mode = if operation == Operation::Increment { 'I' } else { 'D' };

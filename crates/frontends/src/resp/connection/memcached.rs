@@ -64,9 +64,11 @@ impl Connection {
                 Frame::Broken(words) => self.close(words),
                 Frame::Command(line, data) => self.run_memcached(&line, data, host),
                 _ if !self.admit_own_answer(skipped, host) => {}
-                Frame::TooLarge(bytes) => self.refuse(&Refused::of(format!(
-                    "the value has {bytes} bytes, which is above the bucket's value_bytes_max"
-                ))),
+                // The leader refuses the command, and deletes the outdated item. An older one would store no bytes.
+                Frame::TooLarge(line) if host.has_feature(features::RELEASE_0_6) => {
+                    self.run_memcached(&line, Bytes::new(), host);
+                }
+                Frame::TooLarge(_) => self.refuse(&Refused::of("the value is above the bucket's value_bytes_max")),
                 Frame::Refused(words) => self.refuse(&Refused::of(words)),
                 // This is the answer of a memcached without SASL.
                 Frame::Mechanisms | Frame::Credentials { .. } if access::is_open(host) => self.say("ERROR\r\n"),

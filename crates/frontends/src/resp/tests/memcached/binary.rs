@@ -348,3 +348,18 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn a_set_that_is_too_large_deletes_the_old_item_and_an_add_does_not() {
+    for value_bytes in [3 << 19, 9 << 20] {
+        for (opcode, found) in [(SET, 1), (ADD, 0)] {
+            let requests = [
+                request(SET, STORED, b"k", b"old"),
+                request(opcode, STORED, b"k", &vec![0; value_bytes]),
+                request(GET, b"", b"k", b""),
+            ];
+            let responses = exchange(&mut client(Rights::Open), &pipeline(&requests));
+            assert_eq!(Vec::from_iter(responses.iter().map(|it| it.status)), [0, 3, found]);
+        }
+    }
+}

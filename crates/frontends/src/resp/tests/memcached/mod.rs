@@ -74,3 +74,29 @@ fn a_bucket_that_can_not_serve_says_why() {
         "SERVER_ERROR NOBUCKET there is no bucket 'none'|"
     );
 }
+
+/// Of the two lengths, only the shorter is sent to the leader with its data.
+#[test]
+fn a_set_that_is_too_large_deletes_the_item_that_it_should_have_replaced() {
+    for bytes in [(1 << 20) + 1, 9 << 20] {
+        for (line, after) in [
+            ("set k 0 0 #", "EN|"),
+            ("set k 0 0 # noreply", "EN|"),
+            ("ms k # q T9", "EN|"),
+            ("ms aw== # b", "EN|"),
+            ("add k 0 0 #", "VA 3|old|"),
+            ("replace k 0 0 #", "VA 3|old|"),
+            ("append k 0 0 #", "VA 3|old|"),
+            ("cas k 0 0 # 1", "VA 3|old|"),
+            ("ms k # ME", "VA 3|old|"),
+        ] {
+            let front = format!("ms k 3 q\r\nold\r\n{}\r\n", line.replace('#', &bytes.to_string()));
+            let (answer, _) = answers("strong", &[front.as_bytes(), &vec![b'v'; bytes], b"\r\nmg k v\r\n"]);
+            let refusal = answer.strip_suffix(after).unwrap_or_else(|| panic!("{line}: {answer}"));
+            match line.ends_with("noreply") {
+                true => assert_eq!(refusal, ""),
+                false => assert!(refusal.starts_with("SERVER_ERROR object too large"), "{line}: {answer}"),
+            }
+        }
+    }
+}
