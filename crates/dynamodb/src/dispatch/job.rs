@@ -28,12 +28,19 @@ pub(crate) struct Envelope {
     /// Only writes carry the SDK's request id and attempt number, since only they must not apply twice.
     pub attempt: Option<Attempt>,
     pub request: Request,
+    /// The request's ARNs that have another region than it has. If there are any, they follow the envelope, and leaders
+    /// before release 0.6.0 can't read the job.
+    #[serde(skip)]
+    pub arns_to_check: Vec<String>,
 }
 
 impl Envelope {
     pub(crate) fn of(job: &Job) -> Option<Self> {
         let body = job.body().rest();
-        let (envelope, rest): (Self, _) = postcard::take_from_bytes(&body).ok()?;
+        let (mut envelope, mut rest): (Self, _) = postcard::take_from_bytes(&body).ok()?;
+        if !rest.is_empty() {
+            (envelope.arns_to_check, rest) = postcard::take_from_bytes(rest).ok()?;
+        }
         let is_valid = rest.is_empty() && job.may_write() == (envelope.request.mode() == Mode::Write);
         is_valid.then_some(envelope)
     }
@@ -47,10 +54,25 @@ pub struct Call {
     pub needs: Vec<Need>,
     /// True for a read without `ConsistentRead`, which a follower may answer.
     pub may_be_stale: bool,
+    has_arns_to_check: bool,
 }
 
 impl Call {
     pub(crate) fn new(request: Request, attempt: Option<Attempt>) -> Self {
+        Self::checking(request, attempt, Vec::new())
+    }
+
+    /// The call with a job that release 0.5.0 reads. Its leader does not check the regions of ARNs.
+    #[must_use]
+    pub fn for_release_0_5(self) -> Self {
+        match self.has_arns_to_check.then(|| Envelope::of(&self.job)).flatten() {
+            Some(envelope) => Self::new(envelope.request, envelope.attempt),
+            None => self,
+        }
+    }
+
+    /// See [`Envelope::arns_to_check`].
+    pub(crate) fn checking(request: Request, attempt: Option<Attempt>, arns_to_check: Vec<String>) -> Self {
         let mode = request.mode();
         let mut needs = request.needs();
         needs.sort();
@@ -61,7 +83,16 @@ impl Call {
             writer.set_may_write();
         }
         let attempt = if mode == Mode::Write { attempt } else { None };
-        postcard::to_extend(&Envelope { attempt, request }, writer.out()).expect("its lengths are known");
+        let has_arns_to_check = !arns_to_check.is_empty();
+        let envelope = Envelope {
+            attempt,
+            request,
+            arns_to_check,
+        };
+        postcard::to_extend(&envelope, writer.out()).expect("its lengths are known");
+        if has_arns_to_check {
+            postcard::to_extend(&envelope.arns_to_check, writer.out()).expect("its lengths are known");
+        }
         let job = writer
             .finish()
             .counting((!tables.is_empty()).into())
@@ -71,6 +102,7 @@ impl Call {
             job,
             needs,
             may_be_stale,
+            has_arns_to_check,
         }
     }
 }

@@ -11,9 +11,9 @@ use torc_txn::groups::AccessPlan;
 use torc_txn::{Job, Language, LanguageId, Name, SweepTask, Tx};
 
 use crate::command::Command;
-use crate::dispatch::attempts;
 use crate::dispatch::job::{Call, Envelope, Request};
 use crate::dispatch::response::{EncodedReply, StatusReply};
+use crate::dispatch::{arns, attempts};
 use crate::storage::bucket::Bucket;
 use crate::sweep;
 
@@ -37,7 +37,7 @@ impl Language for DynamoDb {
     async fn plan(self: Rc<Self>, tx: Rc<Tx>, job: &Job) -> AccessPlan {
         let bucket = Bucket::new(tx);
         let mut plan = AccessPlan::default();
-        if let Some(Envelope { attempt, request }) = Envelope::of(job) {
+        if let Some(Envelope { attempt, request, .. }) = Envelope::of(job) {
             request.plan(&bucket, &mut plan).await;
             if let Some(attempt) = attempt {
                 plan.read(attempts::name_of(&bucket, &request, attempt).await);
@@ -55,8 +55,20 @@ impl Language for DynamoDb {
     }
 
     async fn run(self: Rc<Self>, tx: Rc<Tx>, job: &Job) -> torc_txn::Result<()> {
-        let Envelope { attempt, request } = Envelope::of(job).ok_or(torc_txn::Error::Malformed)?;
+        let Envelope {
+            attempt,
+            request,
+            arns_to_check,
+        } = Envelope::of(job).ok_or(torc_txn::Error::Malformed)?;
         let bucket = Bucket::new(tx);
+        if !arns_to_check.is_empty()
+            && let Err(error) = Box::pin(arns::check_regions(&bucket, &arns_to_check)).await
+        {
+            return bucket.tx.reply(|out, _| {
+                error.body().write_outcome(error.kind.status(), out);
+                true
+            });
+        }
         let StatusReply { status, body } = match attempt {
             Some(attempt) if job.may_write() => attempts::once(&bucket, &request, attempt).await,
             _ => match bucket.tx.operation(request.run(&bucket)).await {

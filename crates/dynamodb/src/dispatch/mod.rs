@@ -1,6 +1,7 @@
 //! Leads a request to its operation: from JSON to a job on the client's thread, and from the job to its command at the
 //! leader.
 
+mod arns;
 mod attempts;
 pub(crate) mod job;
 pub(crate) mod language;

@@ -3,7 +3,7 @@
 use crate::command::Compile;
 use crate::dispatch::job::{Call, Envelope, Request};
 use crate::dispatch::response::Response;
-use crate::dispatch::unsupported;
+use crate::dispatch::{arns, unsupported};
 use crate::limits::OTHER_JSON_VALUES_MAX;
 use crate::protocol::caller::Caller;
 use crate::protocol::error::{Error, Result};
@@ -80,6 +80,7 @@ impl Operation {
         if is_over(values) && is_over(values - items::put_by(&json).map(Json::count).sum::<usize>()) {
             return Err(validation_messages::too_many_other_values());
         }
+        let arns_to_check = arns::of_other_regions(&json, caller.region)?;
         let compiled = self.compiler.compile(&json, caller)?;
         // JSON that is nested too deeply is usually an attribute value, for which compiling has already failed, in
         // AWS's order of errors. This catches the other cases.
@@ -88,7 +89,7 @@ impl Operation {
         }
         Ok(match compiled {
             Compiled::Reply(reply) => RequestPlan::Answer(Response::of_result(&Ok(reply))),
-            Compiled::Request(request) => RequestPlan::Call(Call::new(request, caller.attempt)),
+            Compiled::Request(request) => RequestPlan::Call(Call::checking(request, caller.attempt, arns_to_check)),
         })
     }
 

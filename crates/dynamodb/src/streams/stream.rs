@@ -79,6 +79,11 @@ impl StreamId {
         vec![Need { access, table }]
     }
 
+    /// The region in the stream's own ARN.
+    pub(crate) async fn region(&self, bucket: &Bucket) -> Result<String> {
+        Ok(Stream::find(bucket, self).await?.stream.region)
+    }
+
     /// The stream's tags and resource policy; null if none were ever set.
     pub(crate) async fn settings(&self, bucket: &Bucket) -> Result<Value> {
         Ok(Stream::find(bucket, self).await?.stream.settings)

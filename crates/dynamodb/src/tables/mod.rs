@@ -26,6 +26,7 @@ mod update_tags;
 
 pub(crate) use list::Inventory;
 pub use restore::{Restore, RestoreStep, Schemas};
+pub(crate) use settings::region_of;
 
 use crate::command::{Compile, commands};
 use crate::protocol::reply::Reply;

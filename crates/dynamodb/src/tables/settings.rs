@@ -61,6 +61,14 @@ impl Settings {
     }
 }
 
+/// The region in which a table was created; `None` if there is no such table.
+pub(crate) async fn region_of(bucket: &Bucket, name: &str) -> Result<Option<String>> {
+    let Some(table) = bucket.find(name).await? else {
+        return Ok(None);
+    };
+    Ok(Some(Settings::read(bucket, &table).await?.region))
+}
+
 /// The options that CreateTable and UpdateTable share. `None` leaves a setting as it is.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct Options {

@@ -1,4 +1,4 @@
-//! Amazon Resource Names. All regions and accounts see the same tables, so only the table name in an ARN matters.
+//! Amazon Resource Names: their parts, and the tables that they name.
 
 use crate::protocol::error::Result;
 use crate::protocol::table_names::is_table_name;
@@ -6,6 +6,27 @@ use crate::validation::messages::{self, Rule};
 
 /// The account id in all ARNs that Torc makes.
 pub(crate) const ACCOUNT: &str = "000000000000";
+
+/// An ARN of DynamoDB's.
+pub(crate) struct Arn<'a> {
+    pub region: &'a str,
+    pub account: &'a str,
+    /// Such as `table/Orders/index/by-date`.
+    pub resource: &'a str,
+}
+
+impl<'a> Arn<'a> {
+    pub(crate) fn parse(text: &'a str) -> Option<Self> {
+        let mut parts = text.strip_prefix("arn:")?.splitn(5, ':');
+        parts.next().filter(|partition| partition.starts_with("aws"))?;
+        parts.next().filter(|service| *service == "dynamodb")?;
+        Some(Self {
+            region: parts.next()?,
+            account: parts.next()?,
+            resource: parts.next()?,
+        })
+    }
+}
 
 pub(crate) fn of_table(region: &str, table: &str) -> String {
     format!("arn:aws:dynamodb:{region}:{ACCOUNT}:table/{table}")
@@ -28,14 +49,7 @@ pub(crate) fn table_of(arn: &str) -> std::result::Result<&str, Rule> {
     }
 }
 
-/// What follows the account in an ARN of DynamoDB's, such as `table/Orders/index/by-date`.
+/// See [`Arn::resource`].
 pub(crate) fn resource(arn: &str) -> Option<&str> {
-    let mut parts = arn.strip_prefix("arn:")?.splitn(5, ':');
-    let partition = parts.next()?;
-    let service = parts.next()?;
-    if partition.starts_with("aws") && service == "dynamodb" {
-        parts.nth(2)
-    } else {
-        None
-    }
+    Arn::parse(arn).map(|arn| arn.resource)
 }

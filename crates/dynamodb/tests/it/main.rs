@@ -1,5 +1,6 @@
 //! Requests and their responses, as JSON, on a bucket in memory.
 
+mod arns;
 mod bounds;
 mod expressions;
 mod expressions_errors;
