@@ -20,8 +20,9 @@ const IDLE_TIME_MAX: Duration = Duration::from_secs(3);
 const IDLE_CONNECTIONS_MAX: usize = 32;
 /// The largest answer: enough for the longest value as JSON, with siblings beside it.
 const ANSWER_BYTES_MAX: usize = 64 << 20;
-const REQUEST_HEADERS: [&str; 6] = [
+const REQUEST_HEADERS: [&str; 7] = [
     "accept",
+    "content-encoding",
     "content-type",
     "if-match",
     "if-none-match",

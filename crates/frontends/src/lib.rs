@@ -8,6 +8,7 @@
 pub mod dynamodb;
 mod errors;
 pub mod findings;
+pub mod gzip;
 pub mod http;
 pub mod memcached;
 mod quotas;

@@ -4,7 +4,6 @@
 
 mod attempts;
 mod grants;
-pub mod gzip;
 mod headers;
 mod outcomes;
 pub mod signature;
@@ -15,4 +14,4 @@ mod tests;
 pub use attempts::Try;
 pub use grants::{action, bucket_of, forbidden, permit, visible};
 pub use headers::{Asked, asked, error_name, is_named, push_cors, push_preflight, response_headers, target};
-pub use outcomes::{Refused, command, failed, is_leader_silent};
+pub use outcomes::{Refused, command, failed, is_leader_silent, not_unpacked};

@@ -9,6 +9,7 @@ use torc_dynamodb::limits::REQUEST_BYTES_MAX;
 use torc_dynamodb::{Error, ErrorKind, Result};
 use torc_txn::{Job, JobLimits};
 
+use crate::gzip;
 use crate::quotas::{full, too_many_requests};
 
 /// Why the port itself does not run a request.
@@ -56,6 +57,17 @@ impl From<Refused> for Error {
             ),
         };
         Self::new(kind, text)
+    }
+}
+
+/// The error for a body whose `Content-Encoding` was not undone.
+#[must_use]
+pub fn not_unpacked(error: gzip::Error) -> Error {
+    match error {
+        gzip::Error::OtherCoding => Error::validation(gzip::OTHER_CODING),
+        gzip::Error::Malformed => Error::new(ErrorKind::Serialization, gzip::MALFORMED),
+        gzip::Error::TooLarge(_) => Refused::TooLarge.into(),
+        gzip::Error::NoMemory => Refused::NoMemory.into(),
     }
 }
 

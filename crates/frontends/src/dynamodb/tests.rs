@@ -1,6 +1,4 @@
-//! Tests of headers, signatures, gzip, grants and outcomes.
-
-use std::io::Write;
+//! Tests of headers, signatures, grants and outcomes.
 
 use http::HeaderMap;
 use torc_core::access::Rights;
@@ -12,7 +10,7 @@ use torc_dynamodb::{Access, ErrorKind, Need, Response};
 use torc_txn::{JobWriter, LanguageId};
 
 use super::signature::{Claim, Signature};
-use super::{Try, command, error_name, failed, gzip, permit, response_headers};
+use super::{Try, command, error_name, failed, permit, response_headers};
 
 /// 2026-01-01, at midnight.
 const NOW: Wall = Wall(1_767_225_600_000);
@@ -170,24 +168,6 @@ fn a_host_may_be_signed_without_its_port() {
         assert_eq!(signed_hosts(&[host]), [format!("host:{host}")]);
     }
     assert_eq!(signed_hosts(&["a:1", "b:2"]), ["host:a:1,b:2"]);
-}
-
-#[test]
-fn a_packed_body_is_unpacked_no_further_than_it_says() {
-    let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
-    encoder.write_all(&[7; 1_000]).expect("in memory");
-    let packed = encoder.finish().expect("in memory");
-    let all = headers(&[("content-encoding", "gzip")]);
-    let unpack = |body: &[u8]| {
-        let bytes = gzip::unpacked_bytes(&all, body).map_err(|error| error.kind)?;
-        gzip::unpack(body, bytes.expect("packed")).map_err(|error| error.kind)
-    };
-    let saying = |bytes: u32| [&packed[..packed.len() - 4], &bytes.to_le_bytes()].concat();
-    assert_eq!(unpack(&packed), Ok(vec![7; 1_000]));
-    assert_eq!(unpack(&saying((16 << 20) + 1)), Err(ErrorKind::RequestTooLarge));
-    for body in [saying(999), saying(1_001), packed.repeat(2), b"{\"a\":1}".to_vec()] {
-        assert_eq!(unpack(&body), Err(ErrorKind::Serialization));
-    }
 }
 
 #[test]

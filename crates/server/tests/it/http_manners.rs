@@ -126,8 +126,34 @@ fn a_raw_plus_in_a_query_stays_a_plus_and_the_answer_names_the_escape_of_a_space
             "{target}"
         );
     }
-    let coded = node.ask("PUT", "/v1/kv/default/z", &[("content-encoding", "gzip")], b"x");
-    assert!(coded.expect(204).header("torc-warning").is_some());
+}
+
+#[test]
+fn a_gzipped_body_is_unpacked_within_its_limit_and_other_codings_are_refused() {
+    let cluster = one_node("");
+    let node = &cluster[0];
+    let packed = |body: &[u8]| {
+        let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
+        encoder.write_all(body).expect("in memory");
+        encoder.finish().expect("in memory")
+    };
+    let send =
+        |method, target: &str, coding, body: &[u8]| node.ask(method, target, &[("content-encoding", coding)], body);
+    for bucket in ["default", "strong"] {
+        let target = &format!("/v1/kv/{bucket}/k");
+        send("PUT", target, "gzip", &packed(b"tea")).expect(204);
+        send("PUT", target, "gzip", b"coffee").expect(400);
+        send("PUT", target, "br", b"coffee").expect(400);
+        send("PUT", target, "gzip, gzip", &packed(&packed(b"coffee"))).expect(400);
+        send("PUT", target, "gzip", &packed(&vec![0; (1 << 20) + 1])).expect(413);
+        assert_eq!(send("GET", target, "gzip", b"").expect(200).text(), "tea");
+    }
+    let commands = packed(br#"{"commands":[["GET","k"]]}"#);
+    assert_eq!(
+        send("POST", "/v1/redis/strong", "gzip", &commands).json()["replies"][0],
+        "tea"
+    );
+    send("POST", "/v1/dynamodb/ListTables", "gzip", &packed(b"{}")).expect(200);
 }
 
 #[test]

@@ -302,10 +302,7 @@ fn reply_header(header: ReplyHeader) -> (String, Value) {
         ReplyHeader::CacheControl => ("Cache-Control", "`no-cache`, with status 300 and for a watch."),
         ReplyHeader::Sandbox => ("Content-Security-Policy", "A sandbox: browsers run no stored value."),
         ReplyHeader::NoSniff => ("X-Content-Type-Options", "`nosniff`."),
-        ReplyHeader::Warning => (
-            "Torc-Warning",
-            "The query has a raw `+`, or the body a Content-Encoding.",
-        ),
+        ReplyHeader::Warning => ("Torc-Warning", "The query has a raw `+`."),
     };
     (
         name.to_owned(),

@@ -6,13 +6,15 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use http::request::Parts;
-use http::{HeaderValue, Response, header};
+use http::{HeaderMap, HeaderValue, Response, header};
 use http_body_util::{BodyExt, Full};
 use hyper::body::{Body, Incoming};
+use torc_frontends::gzip;
 use torc_frontends::http::HttpReply;
 use torc_host::http_response::respond;
 
 use crate::shell::clients::{Client, Ending, MEMORY_RETRIES_MAX, MEMORY_RETRY_AFTER, Unverified};
+use crate::shell::shards::Shard;
 
 /// The most time that a client may go on sending a body that is refused.
 const LINGER_TIME_MAX: Duration = Duration::from_secs(5);
@@ -110,8 +112,28 @@ pub(super) async fn read(
     })
 }
 
+/// Undoes the `Content-Encoding` of a body, if it has one. It may then have `limit` bytes.
+pub(super) async fn unpack(
+    shard: &Shard,
+    client: &Client,
+    headers: &HeaderMap,
+    body: Bytes,
+    limit: usize,
+) -> Result<Bytes, gzip::Error> {
+    let Some(bytes) = gzip::unpacked_bytes(headers, &body, limit)? else {
+        return Ok(body);
+    };
+    if !fits_budget(client, body.len() + bytes, None).await {
+        shard.shared.clients.memory_budget.refuse();
+        return Err(gzip::Error::NoMemory);
+    }
+    client.holds(body.len() + bytes);
+    let unpacked = tokio::task::spawn_blocking(move || gzip::unpack(&body, bytes)).await;
+    unpacked.unwrap_or(Err(gzip::Error::Malformed)).map(Bytes::from)
+}
+
 /// True if the budget allows this many bytes. Waits a moment for others to free some.
-pub(super) async fn fits_budget(client: &Client, bytes: usize, unverified: Option<&Unverified<'_>>) -> bool {
+async fn fits_budget(client: &Client, bytes: usize, unverified: Option<&Unverified<'_>>) -> bool {
     for _ in 0..MEMORY_RETRIES_MAX {
         if bytes <= client.may_hold() && unverified.is_none_or(|body| body.grow_to(bytes)) {
             return true;

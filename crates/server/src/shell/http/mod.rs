@@ -25,11 +25,11 @@ use torc_console::pages::{self, Host};
 use torc_core::access::{Identity, Rights};
 use torc_core::model::outcome::{Cause, Certainty, Failure};
 use torc_frontends::dynamodb::Refused;
-use torc_frontends::http as frontend;
 use torc_frontends::http::watch::Watch;
 use torc_frontends::http::{Code, HttpReply, NodeRequest, Planned, Problem, Route};
 use torc_frontends::requests::{Operation, Verdict};
 use torc_frontends::resp::Ticket;
+use torc_frontends::{gzip, http as frontend};
 use torc_host::http_response::respond;
 use torc_redis::Redis;
 use torc_txn::Language;
@@ -41,7 +41,7 @@ use crate::shell::net::stream::Stream;
 use crate::shell::security::audit::{AuditedAction, Refusal};
 use crate::shell::shards::Shard;
 use crate::shell::system::random;
-use body::{Unread, Why, read, refuse};
+use body::{Unread, Why, read, refuse, unpack};
 
 /// The most that hyper reads at once, which also bounds a request's head. Every connection may hold this much.
 const READ_BYTES_MAX: usize = 32 << 10;
@@ -215,8 +215,12 @@ async fn answer_own(
     let Unread { why, rest, is_begun } = match read(client, body, limit, None).await {
         Ok(body) => {
             client.enter(State::Waiting);
+            let body = match unpack(shard, client, &head.headers, body, limit).await {
+                Ok(body) => body,
+                Err(error) => return respond(counted_refusal(shard, head, not_unpacked(shard, head, error))),
+            };
             let (reply, watch) = reply(shard, client, head, body, who, audited).await;
-            let mut response = respond(frontend::with_warning(reply, target, &head.headers));
+            let mut response = respond(frontend::with_warning(reply, target));
             if let Some(watch) = watch {
                 response.extensions_mut().insert(watch);
             }
@@ -228,10 +232,7 @@ async fn answer_own(
         Why::TooLarge => frontend::too_large(&head.method, target, shard.ring().catalog(), length),
         Why::NoMemory => {
             shard.shared.clients.memory_budget.refuse();
-            busy(
-                "clients hold as many bytes as they may (limits.in_flight_bytes_max); send the request again in a \
-                 moment",
-            )
+            no_memory()
         }
         Why::Late => {
             let text = "the request took too long to arrive (limits.transfer_seconds_max); send less at once, or raise \
@@ -241,6 +242,18 @@ async fn answer_own(
         Why::Lost(error) => Problem::bad_request(format!("the body could not be read: {error}")).reply(),
     };
     refuse(head, counted_refusal(shard, head, reply), rest, is_begun)
+}
+
+fn not_unpacked(shard: &Shard, head: &Parts, error: gzip::Error) -> HttpReply {
+    let reply = match error {
+        gzip::Error::OtherCoding => Problem::bad_request(gzip::OTHER_CODING).reply(),
+        gzip::Error::Malformed => Problem::bad_request(gzip::MALFORMED).reply(),
+        gzip::Error::NoMemory => no_memory(),
+        gzip::Error::TooLarge(bytes) => {
+            return frontend::too_large(&head.method, target_of(head), shard.ring().catalog(), Some(bytes));
+        }
+    };
+    reply.for_method(&head.method)
 }
 
 /// Counts the answer to a request that has not become a command, if it is about data.
@@ -360,7 +373,9 @@ fn over_budget(may_have_changed: bool) -> HttpReply {
     Problem::from(Failure::refused(Cause::NoMemory)).reply()
 }
 
-fn busy(text: &str) -> HttpReply {
+fn no_memory() -> HttpReply {
+    let text =
+        "clients hold as many bytes as they may (limits.in_flight_bytes_max); send the request again in a moment";
     let busy = Problem {
         retry_after_ms: Some(RETRY_AFTER_MS),
         ..Problem::new(Code::Busy, text)

@@ -21,7 +21,7 @@ use torc_frontends::http::{HttpReply, refuse_foreign};
 use torc_host::http_response::{respond, respond_in};
 
 use crate::shell::clients::{Client, State};
-use crate::shell::http::body::{Unread, Why, read, refuse};
+use crate::shell::http::body::{Unread, Why, read, refuse, unpack};
 use crate::shell::shards::Shard;
 use operations::Request;
 
@@ -187,6 +187,7 @@ async fn operation(shard: &Shard, client: &Rc<Client>, head: &Parts, body: Incom
         who: verified.as_ref().unwrap_or(&shared.security.keyless),
         audits_scans: false,
     };
-    let response = operations::run(shard, client, &request, body).await;
+    let body = unpack(shard, client, &head.headers, body, REQUEST_BYTES_MAX).await;
+    let response = operations::run(shard, client, &request, body.map_err(frontend::not_unpacked)).await;
     Answer { response, ending: None }
 }

@@ -15,7 +15,7 @@ use torc_core::model::command::Options;
 use torc_core::model::outcome::{Cause, Certainty, Failure, Outcome};
 use torc_dynamodb::{Access, Attempt, Call, Caller, Need, Operation, RequestPlan, Response, Result};
 use torc_frontends::dynamodb::signature::Claim;
-use torc_frontends::dynamodb::{self as frontend, Refused, Try, gzip};
+use torc_frontends::dynamodb::{self as frontend, Try};
 use torc_frontends::http::HttpReply;
 use torc_frontends::requests::{self, Verdict};
 use torc_frontends::resp::Ticket;
@@ -23,7 +23,6 @@ use torc_host::config::{DYNAMODB_PORT, join_host, split_address};
 
 use crate::shell::clients::Client;
 use crate::shell::engine::waiters::Waiter;
-use crate::shell::http::body::fits_budget;
 use crate::shell::security::audit::{AuditedAction, Refusal};
 use crate::shell::shards::Shard;
 
@@ -71,10 +70,11 @@ pub async fn of_route(
         who,
         audits_scans: true,
     };
-    super::reply(run(shard, client, &request, body).await, || shard.random()).sandboxed()
+    super::reply(run(shard, client, &request, Ok(body)).await, || shard.random()).sandboxed()
 }
 
-pub(super) async fn run(shard: &Shard, client: &Rc<Client>, request: &Request<'_>, body: Bytes) -> Response {
+/// Answers a request, given its unpacked body or the reason why there is none.
+pub(super) async fn run(shard: &Shard, client: &Rc<Client>, request: &Request<'_>, body: Result<Bytes>) -> Response {
     let measures = &shard.shared.dynamodb;
     let began = shard.begin_turn().time;
     client.requests.add_one();
@@ -86,7 +86,7 @@ pub(super) async fn run(shard: &Shard, client: &Rc<Client>, request: &Request<'_
             return response;
         }
     };
-    let (response, needs) = match plan(shard, client, request, operation, body).await {
+    let (response, needs) = match body.and_then(|body| plan(shard, client, request, operation, body)) {
         Ok(RequestPlan::Call(call)) => (perform(shard, client, request, operation, &call).await, call.needs),
         Ok(RequestPlan::Answer(response)) => (response, Vec::new()),
         Err(error) => (error.into(), Vec::new()),
@@ -103,14 +103,13 @@ pub(super) fn count_refusal(shard: &Shard, target: &str, response: &Response) {
 }
 
 /// Compiles the request, and checks the caller's grants for its tables.
-async fn plan(
+fn plan(
     shard: &Shard,
     client: &Client,
     request: &Request<'_>,
     operation: Operation,
     body: Bytes,
 ) -> Result<RequestPlan> {
-    let body = unpack(shard, client, request.headers, body).await?;
     let settings = &shard.shared.config.dynamodb;
     let Claim { access_key, region } = request.claim;
     let needs_attempt = settings.retry_once && !operation.only_reads_items();
@@ -139,25 +138,14 @@ async fn plan(
         audit.refused(Refusal::of(&denied), request.who, client.address(), &action, &why);
         return Err(frontend::forbidden(&request.who.user, operation.name, &denied));
     }
+    let has_feature = |feature| shard.ring().cluster().has_feature(feature);
     match plan {
-        RequestPlan::Call(call) if !shard.ring().cluster().has_feature(features::RELEASE_0_4) => {
-            operation.for_older_nodes(call).map(RequestPlan::Call)
+        RequestPlan::Call(call) if !has_feature(features::RELEASE_0_4) => {
+            operation.for_older_nodes(call.for_release_0_5()).map(RequestPlan::Call)
         }
+        RequestPlan::Call(call) if !has_feature(features::RELEASE_0_6) => Ok(RequestPlan::Call(call.for_release_0_5())),
         plan => Ok(plan),
     }
-}
-
-async fn unpack(shard: &Shard, client: &Client, headers: &HeaderMap, body: Bytes) -> Result<Bytes> {
-    let Some(bytes) = gzip::unpacked_bytes(headers, &body)? else {
-        return Ok(body);
-    };
-    if !fits_budget(client, body.len() + bytes, None).await {
-        shard.shared.clients.memory_budget.refuse();
-        return Err(Refused::NoMemory.into());
-    }
-    client.holds(body.len() + bytes);
-    let unpacked = tokio::task::spawn_blocking(move || gzip::unpack(&body, bytes)).await;
-    Ok(unpacked.map_err(|_| Refused::Lost)??.into())
 }
 
 async fn perform(
