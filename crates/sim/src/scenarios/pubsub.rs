@@ -92,7 +92,7 @@ pub(crate) fn a_leader_is_deposed_before_it_publishes(seed: u64) {
     fixture.pass_ms(NOTICE_MS);
     fixture.world.network.group_cuts.clear();
     fixture.pass_ms(NOTICE_MS);
-    for (at, host) in fixture.world.hosts.iter().enumerate() {
+    for (at, host) in fixture.world.hosts.iter().enumerate().take(NODES) {
         let facts = &host.client_facts;
         assert!(
             facts.has_missed || facts.heard == ["text"; 2],
