@@ -25,6 +25,7 @@ use crate::available::coordinator::view::Gathering;
 use crate::available::coordinator::write_round::{WriteRound, WriteState, cannot_stamp, ring_changed};
 use crate::available::eligibility::{hand_over, has_successor};
 use crate::available::observed_removes;
+use crate::base::features;
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::{Hlc, Time, Wall};
 use crate::cluster;
@@ -341,8 +342,9 @@ impl Updating {
         let has_observed = (gathering.gathered.head.as_ref()).is_some_and(|head| head.observed.is_some());
         let resets = match has_observed || observed_removes::are_in_force(&self.plan.bucket, site) {
             true => Resets::Observed,
-            false if self.plan.bucket.conflict == Conflict::Lww => Resets::Blind,
-            false => Resets::ByTime,
+            false if self.plan.bucket.conflict != Conflict::Lww => Resets::ByTime,
+            false if site.has_feature(features::RELEASE_0_6) => Resets::Blind,
+            false => Resets::BlindDuringUpgrade,
         };
         let mut timestamps = Timestamps {
             resets,

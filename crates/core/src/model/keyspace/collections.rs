@@ -54,7 +54,7 @@ impl Key<'_> {
         let mut removed = 0;
         for field in named {
             let shows = self.shows(field);
-            if shows || self.deletes_unseen() {
+            if shows || self.deletes_unseen_fields() {
                 self.remove_field(field, true);
             }
             removed += i64::from(shows);

@@ -11,6 +11,7 @@ use crate::base::time::{Hlc, Wall};
 use crate::model::causality::{Lifetime, LwwRecord, Observed, Payload, Step, Timestamp, Writes};
 use crate::model::keyspace::Gathered;
 use crate::model::keyspace::gathered::field_sort_key;
+use crate::model::keyspace::head::Kind;
 use crate::model::keyspace::update::{Key, head_write, registers_of};
 
 /// What `DEL`, `GETSET` and an expiry remove.
@@ -19,6 +20,9 @@ pub enum Resets {
     /// All that has a lower timestamp. A delete writes its tombstone even if it finds nothing, since a hint or a
     /// replica outside its quorum may hold an earlier write.
     Blind,
+    /// As `Blind`, while a member may run release 0.5.0. That one hides the fields of an expired hash up to its newest
+    /// tombstone, which would take fields that were written elsewhere since. So such a hash gets no tombstone.
+    BlindDuringUpgrade,
     /// All that has a lower timestamp, if they find anything. Merging buckets follow this rule before release 0.5.0.
     ByTime,
     /// The writes that they have seen. In a hash, that is each node's writes up to the last one that the head has.
@@ -66,7 +70,11 @@ impl Key<'_> {
     }
 
     pub(super) fn deletes_unseen(&self) -> bool {
-        self.resets == Resets::Blind && !active(Mutant::UnseenNotDeleted)
+        matches!(self.resets, Resets::Blind | Resets::BlindDuringUpgrade) && !active(Mutant::UnseenNotDeleted)
+    }
+
+    pub(super) fn deletes_unseen_fields(&self) -> bool {
+        self.deletes_unseen() && !(self.resets == Resets::BlindDuringUpgrade && self.head.kind == Kind::Expired)
     }
 
     /// The timestamp of a key's type, or of an expiry that no client has named. It lies just above what was read, so

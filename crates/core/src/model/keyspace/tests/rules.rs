@@ -12,6 +12,7 @@ use crate::base::time::{Hlc, Wall};
 use crate::model::bucket::Conflict;
 use crate::model::causality::{Dot, Expiry, LwwRecord, Payload, Record, Timestamp, Value};
 use crate::model::key::RecordKey;
+use crate::model::keyspace::resets::Resets;
 use crate::model::keyspace::update::head_write;
 use crate::model::keyspace::{
     Applied, ExpireIf, ExpiryChange, Gathered, KeyView, NextTimestamp, Position, Update, UpdateReply, Want, apply,
@@ -283,6 +284,28 @@ fn a_delete_of_no_key_writes_a_tombstone() {
     };
     assert_eq!(applied.writes, [(bytes("\x01f"), tombstone)]);
     assert_eq!(applied.reply, UpdateReply::Integer(0));
+}
+
+/// Release 0.5.0 would hide all fields up to that tombstone when it fills the hash again.
+#[test]
+fn during_an_upgrade_an_expired_hash_gets_no_tombstone_of_a_field() {
+    struct Upgrading;
+    impl NextTimestamp for Upgrading {
+        fn stamp(&mut self) -> Timestamp {
+            timestamp(101)
+        }
+
+        fn resets(&self) -> Resets {
+            Resets::BlindDuringUpgrade
+        }
+    }
+    let delete = Update::HashDel(vec![bytes("g")]);
+    for (expires_at, tombstones) in [(NOW.0, 0), (NOW.0 + 1, 1)] {
+        let hash = key(&[hash_head(5), expiry(6, expires_at)], Some(field(7, "v")));
+        let applied = apply(&delete, &hash, NOW, 8, &mut Upgrading).expect("applies");
+        assert_eq!(applied.writes.len(), tombstones);
+        assert_eq!(run(&delete, &hash).expect("applies").writes.len(), 1);
+    }
 }
 
 #[test]
