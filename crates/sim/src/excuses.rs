@@ -74,6 +74,8 @@ pub enum Excuse {
     ShareOutlivesHash,
     /// A client whose replies are compared with a model takes a new key, because a copy of its key was lost.
     ModelledKeyLost,
+    /// A clock has jumped, so the tombstone of a `DEL` may be dated before the `DEL` was sent.
+    DeleteByWrongClock,
     /// Faults destroyed every record that knew what a `SET` or `DEL` had replaced.
     ReplacementForgotten,
     /// A `SET` reads during a move, so it may replace what only the leaving replica holds.

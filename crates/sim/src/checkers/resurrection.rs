@@ -76,23 +76,25 @@ pub(crate) fn check_deleted(head: &RecordKey, sent_us: u64, world: &World) -> Re
     if bucket.is_none_or(|bucket| bucket.conflict != Conflict::Lww) {
         return Ok(());
     }
-    let sent_at = if world.setup.faults.contains(&FaultKind::ClockJump) {
-        Hlc::ZERO
-    } else {
-        Hlc::at(Wall(
-            EPOCH_MS + sent_us / 1_000 - world.setup.skew_ms_max - DRIFT_MS_MAX,
-        ))
+    let is_hidden_up_to = |clock: Hlc| {
+        let hides = |record: &Record| record.as_lww().is_some_and(|record| record.cleared_at > clock);
+        (0..world.hosts.len()).any(|host| {
+            let stored = world
+                .vouched_for(host, head)
+                .into_iter()
+                .chain(world.current(host, head));
+            let kept = world.kept_for(host, head).map(|(_, record)| record);
+            stored.map(AsRef::as_ref).chain(kept).any(hides)
+        })
     };
-    let hides = |record: &Record| record.as_lww().is_some_and(|record| record.cleared_at > sent_at);
-    let is_held_by = |host| {
-        let stored = world
-            .vouched_for(host, head)
-            .into_iter()
-            .chain(world.current(host, head));
-        let kept = world.kept_for(host, head).map(|(_, record)| record);
-        stored.map(AsRef::as_ref).chain(kept).any(hides)
-    };
-    if (0..world.hosts.len()).any(is_held_by) {
+    let sent_at = Wall(EPOCH_MS + sent_us / 1_000 - world.setup.skew_ms_max - DRIFT_MS_MAX);
+    let has_wrong_clocks = world.setup.faults.contains(&FaultKind::ClockJump);
+    if is_hidden_up_to(Hlc::at(sent_at))
+        || (world.coverage).grants(
+            Excuse::DeleteByWrongClock,
+            has_wrong_clocks && is_hidden_up_to(Hlc::ZERO),
+        )
+    {
         return Ok(());
     }
     let what = format!("a DEL of {head:?} is acknowledged, and nobody has its tombstone");
