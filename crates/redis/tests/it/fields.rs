@@ -73,6 +73,8 @@ fn no_command_shows_an_expired_field_however_many_are_due() {
         "HSCAN h 0 NOVALUES -> [0 [kept]]",
         "HEXISTS h last -> 0",
         "HDEL h last -> 0",
+        "HSET h last new; HSET h last newer -> 1 0",
+        "RPUSH l h; SORT l BY nosort GET *->last -> 1 [nil]",
     ] {
         let mut memory = Memory::new(None);
         let fields = String::from_iter((0..2_100).map(|field| format!(" {field} old")));

@@ -11,7 +11,7 @@ use crate::commands::collections::{hashes, lists, sets, sorted_sets};
 use crate::dispatch;
 use crate::execution::command_reader::CommandReader;
 use crate::execution::tx::Tx;
-use crate::protocol::error::Result;
+use crate::protocol::error::{Error, Result};
 use crate::protocol::reply::Reply;
 
 /// The limits of one batch. They are far below the limits of a job (a whole pipeline at the leader), so a batch fails
@@ -71,6 +71,11 @@ impl Additions {
 
     async fn add_all(&self, tx: &Tx) -> Result<Vec<Reply>> {
         let mut collection = Collection::open(tx, &self.commands[0][1], self.kind).await?;
+        if collection.has_due_fields() {
+            return Err(Error::fixed(
+                "ERR the commands must remove their expired fields one by one",
+            ));
+        }
         let mut replies = Vec::with_capacity(self.commands.len());
         for words in &self.commands {
             dispatch::admit(tx, words)?;

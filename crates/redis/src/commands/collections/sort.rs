@@ -155,10 +155,8 @@ async fn look_up(tx: &Tx, pattern: &[u8], element: &Bytes) -> Result<Option<Byte
     match (tx.head(&key).await?, arrow) {
         (Some(head), None) if head.kind == Kind::String => held(Some(tx.string(head).await?)),
         (Some(head), Some(arrow)) if head.kind == Kind::Hash => {
-            Collection::open(tx, &key, Kind::Hash)
-                .await?
-                .value(&rest[arrow + 2..])
-                .await
+            let words = [Bytes::new(), key, Bytes::copy_from_slice(&rest[arrow + 2..])];
+            Collection::open_hash(tx, &words).await?.value(&words[2]).await
         }
         _ => held(None),
     }
