@@ -18,8 +18,9 @@ use torc_txn::feed::BackupPoint;
 use crate::error::{Error, Result};
 
 /// The newest version of manifests. A version says which records the backup may hold: 2 those that release 0.3.0 can't
-/// read, such as tree nodes in the row form, and 3 records with observed removes, which 0.4.0 can't read.
-const VERSION: u32 = 3;
+/// read, such as tree nodes in the row form, 3 records with observed removes, which 0.4.0 can't read, and 4 roots
+/// with outages, which 0.5.0 can't read.
+const VERSION: u32 = 4;
 /// An available bucket is saved in this many equal ranges of its keys' hashes, regardless of the cluster's partitions.
 pub(crate) const RANGES: usize = 32;
 
@@ -130,6 +131,8 @@ impl Manifest {
             1
         } else if features & features::RELEASE_0_5 == 0 {
             2
+        } else if features & features::RELEASE_0_6 == 0 {
+            3
         } else {
             VERSION
         }
@@ -140,15 +143,14 @@ impl Manifest {
         if self.version <= Self::version_for(features) {
             return Ok(());
         }
-        let (release, remedy) = match self.version {
-            2 => ("0.4.0", "upgrade all nodes first"),
-            _ => (
-                "0.5.0",
-                "upgrade all nodes first, and finalize the upgrade if it is held",
-            ),
+        let release = match self.version {
+            2 => "0.4.0",
+            3 => "0.5.0",
+            _ => "0.6.0",
         };
         Err(Error::Refused(format!(
-            "the backup {} is of a cluster that ran {release} or later; {remedy}",
+            "the backup {} is of a cluster that ran {release} or later; upgrade all nodes first, and finalize the \
+             upgrade if it is held",
             self.id()
         )))
     }
@@ -394,7 +396,8 @@ mod tests {
         assert!(refusal.contains("upgrade all nodes first"), "{refusal}");
 
         assert_eq!(written_by(features::OF_0_4).version, 2, "0.4.0 reads no later one");
-        let refusal = written_by(features::ALL).check_fits(features::OF_0_4).unwrap_err();
+        assert_eq!(written_by(features::OF_0_5).version, 3, "0.5.0 reads no later one");
+        let refusal = written_by(features::ALL).check_fits(features::OF_0_5).unwrap_err();
         assert!(refusal.to_string().contains("finalize"), "{refusal}");
     }
 

@@ -134,7 +134,10 @@ fn the_marker_in_an_old_backup_or_export_is_left_out() {
     let hold = cluster[0].json("/v1/cluster")["upgrade"].take();
     done(&torc(&cluster, &["import", "--all", export]));
     cluster[0].get("/v1/kv/strong/k").expect(200);
-    run(&cluster, &format!("restore {backup} --all --replace --yes"));
+    let restore = format!("restore {backup} --all --replace --yes");
+    assert_has(&refused(&cluster, &restore), "finalize the upgrade");
+    target.date_back();
+    run(&cluster, &restore);
     assert_eq!(cluster[0].json("/v1/cluster")["upgrade"], hold);
 }
 
@@ -154,6 +157,7 @@ fn no_restore_replaces_the_marker() {
             &format!("bucket set {UPGRADE_MARKER} --value-bytes-max {limit}"),
         );
         let restore = format!("restore {} --replace --yes", back_up(&source));
+        target.date_back();
         for names in [UPGRADE_MARKER.to_owned(), format!("strong --as {UPGRADE_MARKER}")] {
             assert_has(&refused(&cluster, &format!("{restore} --bucket {names}")), RESERVED);
         }

@@ -53,6 +53,19 @@ impl Target {
         start(nodes, &self.settings(more))
     }
 
+    /// Gives the manifests the version that the previous release writes. The backups must hold nothing that is new.
+    pub fn date_back(&self) {
+        for path in self.files(".manifest") {
+            let file = std::fs::read(&path).expect("readable");
+            let (envelope, packed) = file.split_at(b"TORCBAK".len() + 2);
+            let json = zstd::decode_all(packed).expect("not encrypted");
+            let mut manifest: Value = serde_json::from_slice(&json).expect("JSON");
+            manifest["version"] = 3.into();
+            let packed = zstd::encode_all(manifest.to_string().as_bytes(), 1).expect("in memory");
+            std::fs::write(path, [envelope, &packed].concat()).expect("writable");
+        }
+    }
+
     /// Those whose names end so, the largest first.
     fn files(&self, ending: &str) -> Vec<PathBuf> {
         let inside = |folder: &Path| {
