@@ -101,6 +101,13 @@ fn lack(need: Need<'_>) -> Denied {
         printable.take(SHOWN_CHARS_MAX).collect()
     };
     Denied::Forbidden(match need {
+        // The refusal goes into the audit log, which must not get the key that such a channel names.
+        Need::Publish(channel) | Need::Subscribe(channel) | Need::Pattern(channel)
+            if channel.starts_with(b"__keyspace@")
+                && let Some(colon) = channel.iter().position(|byte| *byte == b':') =>
+        {
+            format!("channels:{}*", shown(&channel[..=colon]))
+        }
         Need::Read(bucket) => format!("read:{}", shown(bucket.as_bytes())),
         Need::Write(bucket) => format!("write:{}", shown(bucket.as_bytes())),
         Need::Manage(bucket) => format!("admin:{}", shown(bucket.as_bytes())),
@@ -145,5 +152,16 @@ impl Rights {
         };
         let tables = grants.iter().filter_map(|grant| grant.buckets()?.below(TABLE_PREFIX));
         Some(tables.collect())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_refusal_of_a_keyspace_channel_names_no_key() {
+        let denied = lack(Need::Subscribe(b"__keyspace@0__:session:secret"));
+        assert_eq!(denied, Denied::Forbidden("channels:__keyspace@0__:*".into()));
     }
 }
