@@ -23,7 +23,7 @@ const FRESH_FOR: Duration = Duration::from_secs(5);
 
 /// The settings that must be equal at all nodes, so that the cluster behaves the same whichever node leads or is asked.
 /// None is a secret.
-const SHARED: [&str; 22] = [
+const SHARED: [&str; 23] = [
     "allow",
     "backup.endpoint",
     "backup.every_hours",
@@ -39,6 +39,7 @@ const SHARED: [&str; 22] = [
     "group_bytes_max",
     "memcached.bucket",
     "redis_cluster",
+    "redis_cluster_leaders",
     "redis_cluster_stale_reads",
     "scaling.busy_percent_max",
     "scaling.disk_percent_max",
