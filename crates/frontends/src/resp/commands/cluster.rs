@@ -36,6 +36,7 @@ fn discovery(call: &Call<'_>) -> Result<Arc<Discovery>, Refused> {
 pub(crate) fn readonly(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     let is_watching = call.session.watches.are_outside(None);
     call.session.reads_stale = !is_watching && !call.host.discovery().ignores_readonly;
+    call.session.is_for_replica = true;
     call.reply.ok();
     Ok(CommandPlan::Replied)
 }
@@ -43,8 +44,22 @@ pub(crate) fn readonly(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
 /// `READWRITE`
 pub(crate) fn readwrite(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     call.session.reads_stale = false;
+    call.session.is_for_replica = false;
     call.reply.ok();
     Ok(CommandPlan::Replied)
+}
+
+/// True if PUBSUB is to show no subscribers, because the client adds up the answers of all nodes, as ioredis and GLIDE
+/// do, and gets the whole count from the primary.
+pub(super) fn leaves_counts_to_primary(call: &Call<'_>) -> bool {
+    /// These send READONLY to every node, and ask only one. That may be a former primary.
+    const ASKING_ONE_NODE: [&str; 2] = ["redis-py", "go-redis"];
+    let session = &*call.session;
+    if !session.is_for_replica || ASKING_ONE_NODE.iter().any(|name| session.library.starts_with(name)) {
+        return false;
+    }
+    let discovery = call.host.discovery();
+    discovery.is_cluster && discovery.primary().is_some_and(|primary| !primary.is_own)
 }
 
 /// `ASKING`: any node takes any command.

@@ -8,6 +8,7 @@ use torc_redis::{SHARD_CHANNEL_PREFIX, refusal_of_channel, refusal_of_length};
 
 use crate::resp::access;
 use crate::resp::commands::call::{Call, CommandPlan};
+use crate::resp::commands::cluster;
 use crate::resp::matcher::keep_matching;
 use crate::resp::pubsub::channels::{SubscriptionKind, VISIT_STEPS};
 use crate::resp::pubsub::grants::{bucket_shown_by, may_hear};
@@ -141,9 +142,10 @@ pub(crate) fn pubsub(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     };
     let channels = &call.session.channels;
     let host = &*call.host;
+    let is_counted = !cluster::leaves_counts_to_primary(call);
     let is_shown = |name: &[u8]| {
         let bucket = bucket_shown_by(name, None, host.catalog());
-        may_hear(&host.identity().rights, name, bucket.as_deref())
+        is_counted && may_hear(&host.identity().rights, name, bucket.as_deref())
     };
     match (subcommand.as_slice(), call.args.len()) {
         (b"channels" | b"shardchannels", 2 | 3) => {
@@ -173,7 +175,7 @@ pub(crate) fn pubsub(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
             call.session.steps += patterns.len() * VISIT_STEPS;
             let granted = patterns
                 .iter()
-                .filter(|pattern| access::has(host, Need::Pattern(pattern)));
+                .filter(|pattern| is_counted && access::has(host, Need::Pattern(pattern)));
             call.reply.integer(granted.count() as i64);
         }
         (b"help", 2) => {

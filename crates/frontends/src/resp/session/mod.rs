@@ -46,6 +46,8 @@ pub(crate) struct Session {
     pub library: String,
     /// CLIENT SETINFO lib-ver.
     pub library_version: String,
+    /// The client has sent READONLY, as Cluster clients do to the nodes that they take for replicas.
+    pub is_for_replica: bool,
     /// RESP2 or RESP3.
     pub protocol: Protocol,
     pub replying: Replying,
@@ -106,6 +108,7 @@ impl Session {
             name: String::new(),
             library: String::new(),
             library_version: String::new(),
+            is_for_replica: false,
             protocol: Protocol::Resp2,
             replying: Replying::On,
             options: Options {

@@ -307,3 +307,27 @@ fn hosts_are_forgotten_and_bounded() {
     redirects.record(host(16_384), Wall(600_000));
     assert_eq!([0, 16_383, 16_384].map(is_known), [true, false, true]);
 }
+
+/// socket.io adds up NUMSUB over all nodes of ioredis's Cluster, and waited for three answers from each subscriber.
+#[test]
+fn a_replica_leaves_the_count_of_subscribers_to_the_primary_only_for_a_client_that_adds_up_all_nodes() {
+    for (primary, commands, count) in [
+        (2, &["READONLY"][..], 0),
+        (1, &["READONLY"], 1),
+        (2, &["CLUSTER SLOTS"], 1),
+        (2, &["READONLY", "READWRITE"], 1),
+        (2, &["CLIENT SETINFO lib-name redis-py", "READONLY"], 1),
+    ] {
+        let (_, [mut listener, mut client]) = super::pubsub::two_clients(usize::MAX);
+        listener.ask("SUBSCRIBE c");
+        client.world.discovery = Arc::new(discovery(Some(primary), ADDRESSES));
+        for command in commands {
+            client.ask(command);
+        }
+        assert_eq!(
+            words(&mut client, "PUBSUB NUMSUB c"),
+            format!("c {count}"),
+            "{commands:?}"
+        );
+    }
+}
