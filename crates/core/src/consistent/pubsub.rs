@@ -96,8 +96,10 @@ struct Publisher {
     last: Version,
     /// When the peer was last heard or in reach.
     seen_at: Time,
-    /// The peer has announced that it stops, or its absence has been reported.
-    is_closed: bool,
+    /// The peer has announced that it stops.
+    has_stopped: bool,
+    /// Its present absence has been reported.
+    is_reported: bool,
 }
 
 impl Publishers {
@@ -121,7 +123,7 @@ impl Publishers {
     }
 
     pub(crate) fn on_last_number(&mut self, from: NodeId, last: Version, is_final: bool, site: &mut Site) {
-        self.catch_up(from, last, site).is_closed = is_final;
+        self.catch_up(from, last, site).has_stopped = is_final;
     }
 
     /// Notes that a peer has published all messages up to `sent`, and reports it if some of them have not come.
@@ -130,10 +132,12 @@ impl Publishers {
         let publisher = self.peers.entry(from).or_insert(Publisher {
             last: start,
             seen_at: site.now.time,
-            is_closed: false,
+            has_stopped: false,
+            is_reported: false,
         });
         let has_restarted = publisher.last.run != sent.run;
-        let has_crashed = has_restarted && !publisher.is_closed && !active(Mutant::PublisherRestartUnnoticed);
+        // A peer whose absence was reported may only have been cut off, and have published for later subscribers.
+        let has_crashed = has_restarted && !publisher.has_stopped && !active(Mutant::PublisherRestartUnnoticed);
         if has_restarted {
             publisher.last = start;
         }
@@ -143,19 +147,27 @@ impl Publishers {
         }
         publisher.last.number = publisher.last.number.max(sent.number);
         publisher.seen_at = site.now.time;
-        publisher.is_closed = false;
+        publisher.has_stopped = false;
+        publisher.is_reported = false;
         publisher
     }
 
     /// Reports the peers that have been out of reach for too long, and announces this node's last number when due.
     pub(crate) fn advance(&mut self, site: &mut Site) {
         let now = site.now.time;
-        self.peers.retain(|node, _| site.peers.is_known(*node));
+        for (_, removed) in self.peers.extract_if(.., |node, _| !site.peers.is_known(*node)) {
+            if !removed.has_stopped && removed.is_reported {
+                site.out.push(Effect::MessagesMissed);
+            }
+        }
         for (node, publisher) in &mut self.peers {
             if site.peers.is_up(*node) || active(Mutant::AbsentPublisherUnnoticed) {
                 publisher.seen_at = now;
-            } else if !publisher.is_closed && now >= publisher.seen_at.plus_ms(ABSENCE_MS_MAX) {
-                publisher.is_closed = true;
+            } else if !publisher.has_stopped
+                && !publisher.is_reported
+                && now >= publisher.seen_at.plus_ms(ABSENCE_MS_MAX)
+            {
+                publisher.is_reported = true;
                 site.out.push(Effect::MessagesMissed);
             }
         }

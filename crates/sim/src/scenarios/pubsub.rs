@@ -61,8 +61,13 @@ pub(crate) fn a_publisher_goes(seed: u64) {
     assert_eq!(disconnected(&fixture), others, "while the host is down");
     subscribe_anew(&mut fixture);
     fixture.pass_ms(NOTICE_MS);
+    assert_eq!(disconnected(&fixture), [0; 0], "one absence is reported once");
     restart(&mut fixture);
-    assert_eq!(disconnected(&fixture), [0; 0], "one crash is reported once");
+    assert_eq!(
+        disconnected(&fixture),
+        others,
+        "it may have published behind a cut before it crashed"
+    );
 }
 
 /// A leader replicates a job that publishes, but hears no more of its group, while its node stays in reach. The next
