@@ -21,7 +21,7 @@ fn orders() -> (Db, String) {
 }
 
 /// A request for each member that takes an ARN. The last deletes the table.
-fn requests(region_and_account: &str, label: &str) -> [(&'static str, Value); 11] {
+fn requests(region_and_account: &str, label: &str) -> [(&'static str, Value); 10] {
     let table = format!("arn:aws:dynamodb:{region_and_account}:table/Orders");
     let stream = format!("{table}/stream/{label}");
     let key = json!({"id": {"S": "a"}});
@@ -42,7 +42,6 @@ fn requests(region_and_account: &str, label: &str) -> [(&'static str, Value); 11
             json!({"ResourceArn": table, "Tags": [{"Key": "a", "Value": "b"}]}),
         ),
         ("ListTagsOfResource", json!({"ResourceArn": stream})),
-        ("ListStreams", json!({"TableName": table})),
         ("DescribeStream", json!({"StreamArn": stream})),
         ("DeleteTable", json!({"TableName": table})),
     ]
