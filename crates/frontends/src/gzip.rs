@@ -36,7 +36,7 @@ pub fn unpacked_bytes(headers: &HeaderMap, body: &[u8], bytes_max: usize) -> Res
         (Some(_), _) if !body.is_empty() => return Err(Error::OtherCoding),
         _ => return Ok(None),
     }
-    let length = body.last_chunk().filter(|_| body.starts_with(&[0x1f, 0x8b]));
+    let length = body.strip_prefix(&[0x1f, 0x8b]).and_then(<[u8]>::last_chunk);
     match u32::from_le_bytes(*length.ok_or(Error::Malformed)?) {
         bytes if bytes as usize <= bytes_max => Ok(Some(bytes as usize)),
         bytes => Err(Error::TooLarge(bytes.into())),

@@ -75,8 +75,11 @@ impl RingPlan {
                 continue;
             }
             let before: Vec<Before> = placement.parts.iter().map(|part| before(part, conditions)).collect();
-            let home = cluster.home_of(&placement.parts, &placement.wanted);
-            let holders = cluster.holders_in(home.filter(|_| !conditions.spread.contains(id)));
+            let holders = if conditions.spread.contains(id) {
+                cluster.holders_in(None)
+            } else {
+                cluster.holders_in(cluster.home_of(&placement.parts, &placement.wanted))
+            };
             let next = cluster.place_apart(*id, &before, &holders, &placement.wanted);
             for (at, (part, mut copies)) in placement.parts.iter().zip(next).enumerate() {
                 let place = PartId {

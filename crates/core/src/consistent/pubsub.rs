@@ -67,7 +67,7 @@ pub(crate) fn greet(peer: NodeId, site: &mut Site) {
 
 /// `None` while messages are not numbered.
 fn last_number(site: &Site) -> Option<Version> {
-    site.last_published.filter(|_| site.has_feature(features::RELEASE_0_6))
+    site.has_feature(features::RELEASE_0_6).then_some(site.last_published?)
 }
 
 fn next_number(site: &mut Site) -> Option<Version> {

@@ -168,7 +168,7 @@ impl Files {
     pub fn warnings(config: &Config) -> Vec<String> {
         let files = Self::read(config, &PeerTrust::default());
         let is_empty = matches!(&files.passwords, Passwords::Sound(lines) if lines.is_empty());
-        let empty = given(&config.password_file).filter(|_| is_empty);
+        let empty = if is_empty { given(&config.password_file) } else { None };
         let empty = empty.map(|path| {
             format!(
                 "`password_file` ({}) has no password, so it admits nobody",

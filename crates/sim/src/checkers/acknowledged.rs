@@ -1,9 +1,8 @@
 //! Write quorum checker: when a put is acknowledged, w replicas have confirmed that they hold it durably (in buffered
 //! and memory buckets: that they applied it), and that is true as far as their disks can be believed.
 //!
-//! A *fallback* is a node that takes a write for an unreachable replica, and keeps it as a *hint*. A durable hint
-//! counts for its replica, unless the put was *strict* or another node of its machine counts. Where a quorum counts by
-//! data centre, so does this check.
+//! A fallback's durable hint counts for its replica, unless the put was strict or another node of its machine counts.
+//! Where a quorum counts by data centre, so does this check.
 //!
 //! The copy of a removed node that still runs counts too, since nodes that have not heard of the removal can't tell it
 //! from one that is removed just after the put. The durability checker demands that the put survives without that copy.

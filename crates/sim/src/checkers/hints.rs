@@ -47,7 +47,11 @@ pub(crate) fn check_delivered(
     let is_damaged = |host: usize| key.replicas.contains(&host) && world.hosts[host].disk.is_damaged(&key.name);
     let has_lost = |host: usize| {
         let destroyed = key.destroyed.iter().filter(|copy| copy.host == host);
-        let removed = world.vouched_for(host, &key.name).filter(|_| world.is_removed(host));
+        let removed = if world.is_removed(host) {
+            world.vouched_for(host, &key.name)
+        } else {
+            None
+        };
         let removed = destroyed.map(|copy| &copy.record).chain(removed).map(AsRef::as_ref);
         key.lost_by(host).chain(removed).any(has_hint)
     };

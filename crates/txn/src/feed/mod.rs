@@ -3,7 +3,6 @@
 //!
 //! The feed has *topics*. [`Topic::BUCKET`] has all writes. It is off until a *mark* turns it on, and ends when no mark
 //! has renewed it for as long as its records are kept. Other topics hold what a language appends to them.
-//!
 //! Watchers read only what they have kept themselves, and not what a backup has: see `model/feed/window.rs`.
 //!
 //! A reader gets every record from its position on, or [`Refusal::TooOld`]: the *floor* rises in the job that deletes.

@@ -1,13 +1,11 @@
 //! Jobs and their replies. A job is a batch of operations that a node sends to the leader at once. Its body and its
-//! replies are opaque to all but its language.
+//! replies are opaque to all but its language. A no-touch job has the second form in language 0 too.
 //!
 //! ```text
 //! in language 0:  flags | body
-//! in another:     0x80 | language | flags | body
-//! language:       is no-touch | id (7 bits)
+//! in another:     0x80 | is no-touch, language (7 bits) | flags | body
 //! flags:          limit on replies (6 bits) | is a transaction | may write
 //! ```
-//! A no-touch job has the second form in language 0 too.
 
 use std::ops::Range;
 use std::sync::Arc;

@@ -263,7 +263,11 @@ pub(super) fn skipped_hint(job: &WriteJob, key: &RecordKey, own: Option<&Arc<Rec
         && job.purpose == Purpose::Merge
         && job.asker.is_some_and(|asker| asker.attempt == 0)
         && !site.replica_states.is_complete(site.routing.place_of(key));
-    own.filter(|_| is_skipped).cloned().map(Change::Merge)
+    if is_skipped {
+        own.cloned().map(Change::Merge)
+    } else {
+        None
+    }
 }
 
 /// The timestamp of the value that a change brings.

@@ -67,7 +67,8 @@ impl RaftLog {
     /// The outage, if this member needs the voters' estimates of it.
     fn open_outage(&self, site: &Site) -> Option<&Outage> {
         // A saved date shows that outages count, although the ring that the node has started with may be older.
-        (self.outage.as_ref()).filter(|_| self.calendar.is_some() || self.counts_outages(site))
+        let outage = self.outage.as_ref()?;
+        (self.calendar.is_some() || self.counts_outages(site)).then_some(outage)
     }
 
     /// The calendar to save now. While an outage is uncounted, the time lags, and the saved reading must stay.
@@ -164,7 +165,7 @@ impl RaftLog {
     pub(crate) fn on_time_report(&mut self, from: NodeId, report: TimeReport, site: &Site) {
         let now = site.now.time;
         let is_of_voter = report.member_id.node == from && self.raft.voters().contains(&report.member_id);
-        let Some(outage) = self.outage.as_mut().filter(|_| is_of_voter) else {
+        let (Some(outage), true) = (&mut self.outage, is_of_voter) else {
             return;
         };
         outage.reports.insert(from, (report, now));

@@ -1,6 +1,6 @@
-//! FLUSHALL. It first looks for a key in the databases that it must spare, and is refused if it finds one: OK would then
-//! be wrong. Then the consistent buckets are emptied together, and the available ones one by one. A failure does not stop
-//! the rest, and the reply is OK only if every bucket was emptied.
+//! FLUSHALL. It first looks for a key in the databases that it must spare, and is refused if it finds one: OK would
+//! then be wrong. Then the consistent buckets are emptied together, and the available ones one by one. A failure does
+//! not stop the rest, and the reply is OK only if every bucket was emptied.
 
 use std::borrow::Cow;
 use std::sync::Arc;

@@ -179,7 +179,7 @@ fn group_of(key: Bytes, members: Vec<Member>, commands: &[QueuedCommand], mut sc
         _ => None,
     });
     let count = |kind| scope.view(key.clone(), Want::AllFields(Position::for_count(kind)));
-    group.sizing = counted.filter(|_| !program.drains).map(count);
+    group.sizing = if program.drains { None } else { counted.map(count) };
     // Reads need no more replicas in a group than alone.
     if !group.writes {
         scope.options.write = scope.options.read.or(Some(r));

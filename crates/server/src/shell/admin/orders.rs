@@ -178,7 +178,7 @@ async fn put_bucket(shell: &Shell, bucket: Box<BucketChange>) -> Result<HttpRepl
     Ok(reply)
 }
 
-/// The bucket whose data centres a command replaces by the placement `spread`. The planner alone would leave it in them.
+/// The bucket whose data centres a command replaces by the placement `spread`. The planner would leave it in them.
 fn unpinned_by(command: &Command, cluster: &Cluster) -> Option<BucketId> {
     let Command::Adjust { bucket, wanted, .. } = command else {
         return None;

@@ -4,9 +4,8 @@
 //! much matching skips it, so subscribers of its channel don't wait for patterns indefinitely. Subscribers that
 //! may miss a message are disconnected.
 //!
-//! Messages also wait here while subscribers catch up, like a client that publishes a lot. But their sources feel no
-//! backpressure, so a queue that is half full skips that wait: subscribers that can't keep up are closed, and the
-//! others lose nothing.
+//! Messages also wait here while subscribers catch up. But their sources feel no backpressure, so a queue that is half
+//! full skips that wait: subscribers that can't keep up are closed, and the others lose nothing.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;

@@ -47,6 +47,7 @@ fn a_lost_copy_is_replaced_in_its_data_centre_while_that_has_room() {
         world.settle();
         world.kill(lost);
         (world.change_request(|request| request.remove = names(&[lost]))).expect("it is dead");
+        world.liveness.away.clear();
         assert_eq!(world.settle().last(), Some(&held_far));
     }
 }
