@@ -38,7 +38,12 @@ proc send_data_packet {fd status data {elapsed 0}} {
 }
 
 # With --singledb the suite uses database 0, so that gets the bucket of the wanted mode.
+# The others are emptied, since FLUSHALL is refused while they have keys.
 set probe [redis $host $port]
+foreach database {0 1 15} {
+    $probe select $database
+    $probe flushdb
+}
 foreach database {0 1 15} {
     $probe select $database
     set found [expr {![catch {$probe llen probe}] ? "consistent" : ![catch {$probe scard probe}] ? "merging" : "unit"}]
