@@ -13,7 +13,7 @@ const HALVES: [&str; 2] = ["flushed", "logged"];
 const CRASHES: u64 = 18;
 
 /// A node that is not started yet. It has its backups in `backups` beside its own directory.
-fn one_node() -> Cluster {
+pub(super) fn one_node() -> Cluster {
     let cluster = Cluster::configure(&Settings {
         nodes: 1,
         top: "partitions = 4",

@@ -9,6 +9,7 @@ mod format_9;
 mod lists;
 mod long_values;
 mod merging;
+mod outages;
 mod questions;
 mod secured;
 mod surface;
