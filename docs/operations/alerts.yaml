@@ -227,7 +227,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }}: the node is a cluster of its own, although `join` names others{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
           action: "Decide which cluster it belongs to, before clients write to both."
-          manual: "docs/operations/cluster-changes.md#troubleshooting"
+          manual: "docs/reference/configuration.md#founding-and-joining"
       - alert: TorcOrdersFail
         expr: torc_finding{finding="scaling_fails"} > 0
         for: 10m

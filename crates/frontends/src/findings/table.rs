@@ -167,7 +167,7 @@ table! {
     SINGLE_NODE = "single_node", Notice, Cluster, "operations/cluster-changes.md#grow":
         "the cluster has one node, so each record has one copy",
         "Add two nodes. Until then, only a backup survives the loss of this disk.";
-    JOIN_IGNORED = "join_ignored", Warning, Node, "operations/cluster-changes.md#troubleshooting",
+    JOIN_IGNORED = "join_ignored", Warning, Node, "reference/configuration.md#founding-and-joining",
         alert "TorcJoinIgnored" after "15m":
         "the node is a cluster of its own, although `join` names others",
         "Decide which cluster it belongs to, before clients write to both.";

@@ -127,7 +127,7 @@ const TOP_FIELDS: &[Field] = &[
         "storage",
         Kind::Choice(&["disk", "memory"]),
         "disk",
-        "Where the buckets `default` and `redis` keep their records, fixed when the cluster is founded",
+        "Where `default` and an available bucket `redis` keep their records, fixed when the cluster is founded",
     ),
     field(
         "redis",
@@ -203,8 +203,8 @@ const TOP_FIELDS: &[Field] = &[
         "slow_ms",
         Kind::Number(0, 60_000),
         "1000",
-        "Log requests slower than this, with client, bucket and key, including Redis commands that run in parts \
-         (`KEYS`, `DBSIZE`); 0 logs none",
+        "Log requests slower than this, with client, bucket and shortened key, including Redis commands that run \
+         in parts (`KEYS`, `DBSIZE`); 0 logs none",
     ),
     field(
         "feed_seconds",

@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use crate::model::names::Name;
 
-/// The size limit of each of the two maps in [`KeyUses`]. Together they take about 13 MB.
+/// The size limit of each of the two maps in [`KeyUses`].
 const RECENT_KEYS_MAX: usize = 1 << 17;
 /// Counts of uses are halved after this many writes for each key of the bucket.
 const WRITES_PER_HALVING: u64 = 8;
