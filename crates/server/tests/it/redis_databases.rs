@@ -84,7 +84,7 @@ fn an_available_database_0_refuses_counters_and_a_shared_bucket_is_warned_of() {
 fn flushing_all(nodes: u16) -> Cluster {
     Cluster::start(&Settings {
         nodes,
-        top: "redis_flushall = \"all\"",
+        top: "partitions = 16\nredis_flushall = \"all\"",
         ..Settings::default()
     })
 }

@@ -14,7 +14,8 @@ use super::resp::{Reply, Resp};
 
 /// The program under test.
 pub const TORC: &str = env!("CARGO_BIN_EXE_torc");
-const READY_TIME_MAX: Duration = Duration::from_secs(30);
+/// Founding three unoptimised nodes takes some CPU seconds, and eight tests may do so at once.
+const READY_TIME_MAX: Duration = Duration::from_secs(90);
 const STOP_TIME_MAX: Duration = Duration::from_secs(30);
 
 /// A node, running or not.

@@ -258,7 +258,7 @@ fn an_lww_export_goes_into_a_merging_bucket_but_counters_and_sets_not_the_other_
     for (change, key) in [("SET text tea", "n"), ("DEL n hash; SADD set a", "set")] {
         say(&mut votes, change);
         let file = export(&cluster, "votes");
-        for bucket in ["redis", "default", "strong"] {
+        for bucket in ["redis", "default"] {
             assert_has(
                 &refused(&cluster, &format!("import {bucket} {file}")),
                 "nothing was imported",

@@ -80,7 +80,7 @@ fn flushall_of_all_databases_empties_none_unless_it_may_empty_each() {
     let cluster = Secured {
         cluster: Cluster::secured(&Settings {
             nodes: 1,
-            top: "redis_flushall = \"all\"",
+            top: "partitions = 16\nredis_flushall = \"all\"",
             ..Settings::default()
         }),
         users: 0.into(),

@@ -92,9 +92,19 @@ pub(super) fn assert_nothing_was_repaired(http: &mut Http) {
 
 #[test]
 #[ignore = "takes seconds: cargo xtask ci tests"]
-fn a_cluster_of_each_format_opens_whole_and_goes_on() {
+fn a_cluster_of_the_previous_release_opens_whole_and_goes_on() {
+    open_and_go_on(&FIXTURES[FIXTURES.len() - 1..]);
+}
+
+#[test]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
+fn a_cluster_of_each_earlier_release_opens_whole_and_goes_on() {
+    open_and_go_on(&FIXTURES[..FIXTURES.len() - 1]);
+}
+
+fn open_and_go_on(releases: &[&str]) {
     let _ports = claim_ports();
-    for release in FIXTURES {
+    for release in releases {
         let (dir, expected) = unpack(release);
         let dir = dir.path().join("cluster");
         let dev = start_cluster(&dir, &[]);
