@@ -125,6 +125,8 @@ struct Import {
     batch: Vec<Entry>,
     batch_bytes: usize,
     skipped: u64,
+    /// One of the buckets so far is available.
+    has_available: bool,
     /// Large keys that lack their last piece.
     unfinished: Vec<String>,
 }
@@ -165,6 +167,7 @@ pub fn run(args: &ImportArgs, session: &mut Session) -> Result<(), Failure> {
         batch: Vec::new(),
         batch_bytes: 0,
         skipped: 0,
+        has_available: false,
         unfinished: Vec::new(),
     };
     for source in &sources {
@@ -198,6 +201,9 @@ pub fn run(args: &ImportArgs, session: &mut Session) -> Result<(), Failure> {
         }
         return Ok(());
     }
+    if import.has_available && import.skipped == 0 && !session.json {
+        note("what is newer there has stayed; in a bucket with siblings, so has what was deleted lately");
+    }
     report(records, import.skipped, &import.unfinished, session.json)
 }
 
@@ -207,6 +213,7 @@ impl Import {
         // A failure to read the bucket's settings is ignored here: sending the first line will report what is wrong.
         let view = buckets::read(&source.bucket, session).ok();
         let is_available = view.as_ref().is_some_and(|view| view.mode == BucketMode::Available);
+        self.has_available |= is_available;
         let mut order = SlotOrder::new(is_available || view.is_some_and(|view| view.groups.is_some()));
         // `existing` is a large key whose first piece the node has skipped, as it does if the key exists. Its further
         // pieces are not sent.
@@ -236,7 +243,11 @@ impl Import {
                 if piece.number == 0 {
                     existing = (merged.skipped > 0).then_some(entry.key);
                 }
-                self.count(Some(merged));
+                if conversion.records > 0 && piece.number > 0 {
+                    self.progress.add(0, 1);
+                } else {
+                    self.count(Some(merged));
+                }
                 continue;
             }
             let slot = if is_available {
@@ -258,7 +269,7 @@ impl Import {
         self.unfinished.extend(unfinished);
         if conversion.records > 0 && !session.json {
             note(&format!(
-                "note: bucket '{}' is consistent, so its {} records are converted, and counted by key",
+                "note: bucket '{}' is consistent, so the export's {} records are converted, and counted by key",
                 source.bucket, conversion.records
             ));
         }
@@ -406,7 +417,7 @@ fn report(records: u64, skipped: u64, unfinished: &[String], as_json: bool) -> R
     match (as_json, skipped) {
         (true, 0) => print_line(&json!({ "records": records }).to_string()),
         (true, _) => print_line(&json!({ "records": records, "skipped": skipped }).to_string()),
-        (false, 0) => note("what is newer there has stayed; in a bucket with siblings, so has what was deleted lately"),
+        (false, 0) => {}
         (false, _) => note(&format!(
             "records skipped: {skipped}; they have expired, or their keys exist and stay, even if older"
         )),

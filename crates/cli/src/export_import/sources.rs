@@ -336,7 +336,7 @@ fn snapshots_in(
         }
         if now.kind_of(&bucket).is_some() && !now.is_etcd(&bucket) {
             let text = format!(
-                "bucket '{bucket}' serves etcd's API in the backup, and not here; drop it, or move its file away and \
+                "bucket '{bucket}' serves etcd's API in the export, and not here; drop it, or move its file away and \
                  give --partial"
             );
             return Err(Failure::local("bad_request", text));
@@ -394,7 +394,7 @@ fn kinds(buckets: &[String], dir: &Path, then: Option<&Settings>, now: &Settings
             (None, None) => unknown.push(format!("no bucket '{bucket}' for {}", file_of(dir, bucket).display())),
             // Whether a merging bucket had more than an `lww` one takes is found when its file is checked.
             (Some(was), Some(is)) if !takes(&is, &was) && (&*was, &*is) != ("merge", "lww") => {
-                unlike.push(format!("bucket '{bucket}' is {is} here and {was} in the backup"));
+                unlike.push(format!("bucket '{bucket}' is {is} here and {was} in the export"));
             }
             (_, Some(kind)) | (Some(kind), None) => kinds.push(kind),
         }
@@ -408,7 +408,10 @@ fn kinds(buckets: &[String], dir: &Path, then: Option<&Settings>, now: &Settings
     }
     if !unlike.is_empty() {
         let unlike = unlike.join(", and ");
-        let text = format!("{unlike}; drop each such bucket, or move its file away and give --partial");
+        let text = format!(
+            "{unlike}; move the file of each such bucket away and give --partial, and then import that file into a \
+             bucket of its kind"
+        );
         return Err(Failure::local("bad_request", text));
     }
     Ok(kinds)

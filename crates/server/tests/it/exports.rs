@@ -398,7 +398,7 @@ fn an_import_of_all_creates_the_buckets_and_refuses_one_of_another_kind_before_i
     cluster.make_bucket("bank", "{}");
     let told = err(&torc(&cluster, &["import", "--all", dir]));
     assert!(
-        told.contains("'bank' is siblings here and consistent in the backup"),
+        told.contains("'bank' is siblings here and consistent in the export"),
         "{told}"
     );
     cluster[0].get("/v1/kv/default/k").expect(404);

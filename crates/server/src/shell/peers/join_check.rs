@@ -75,7 +75,7 @@ impl JoinCheck {
         anyhow::bail!(
             "this node does not serve: it is a cluster of its own, and {address} of its `join` has answered for \
              another cluster. Its data are untouched, and it serves them again without `join`. To move it into that \
-             cluster, save them with `torc export --all`, empty {} and start it with `join`",
+             cluster, start it without `join`, save them with `torc export --all`, empty {} and start it with `join`",
             dir.display()
         )
     }

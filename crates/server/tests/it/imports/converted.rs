@@ -172,7 +172,9 @@ fn consistent_buckets_take_every_type_with_its_expiry() {
         for target in ["whole", "strong"] {
             let mut redis = client_of(&cluster, target);
             redis.insist(&[b"FLUSHDB"]);
-            done(&import(&cluster, &[target], &export));
+            let told: Value =
+                serde_json::from_str(&done(&import(&cluster, &[target, "--json"], &export))).expect("JSON");
+            assert_eq!(told["records"], keys, "a key of several pieces counts once");
             let found = contents(&cluster, target);
             assert_eq!(found.len(), keys);
             assert_same(&found, &cluster, source);
