@@ -10,7 +10,6 @@
 #![warn(unreachable_pub)]
 
 mod archive;
-mod deprecated;
 mod error;
 mod format;
 mod fuzzing;
@@ -25,7 +24,6 @@ mod tests;
 
 pub use archive::access::Archive;
 pub use archive::listing::{ListedBackup, Listing};
-pub use deprecated::*;
 pub use error::{Error, Result};
 pub use format::manifest::{Content, Manifest, SavedBucket};
 pub use format::sealing::Keys;

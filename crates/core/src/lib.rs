@@ -12,7 +12,6 @@ pub mod base;
 pub mod client_registry;
 pub mod cluster;
 pub mod consistent;
-mod deprecated;
 pub mod gossip;
 pub mod metadata;
 pub mod model;
@@ -22,7 +21,3 @@ pub mod protocol;
 pub mod raft;
 pub mod recovery;
 pub mod site;
-
-#[doc(hidden)]
-#[allow(deprecated)]
-pub use self::deprecated::presence;

@@ -12,7 +12,6 @@
 #![cfg_attr(feature = "mutants", allow(clippy::disallowed_macros))]
 
 mod command;
-mod deprecated;
 mod dispatch;
 mod expression;
 #[cfg(any(test, feature = "fuzzing"))]
@@ -33,7 +32,6 @@ mod ttl;
 mod validation;
 mod value;
 
-pub use deprecated::*;
 pub use dispatch::job::{Call, inventory, operation_of};
 pub use dispatch::language::DynamoDb;
 pub use dispatch::memory::InMemory;

@@ -8,7 +8,6 @@ pub mod build_profile;
 pub mod checkup;
 pub mod config;
 pub mod data_dir;
-mod deprecated;
 pub mod escaping;
 pub mod files;
 pub mod http_client;

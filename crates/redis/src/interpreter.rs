@@ -40,13 +40,6 @@ pub trait NodeView {
 pub trait Script {
     /// Runs the script until its next stop. After [`Stop::Command`], `reply` must be that command's reply.
     fn advance(&mut self, reply: Option<Reply>) -> Slice;
-
-    #[doc(hidden)]
-    #[deprecated = "use `Script::advance`"]
-    fn go_on(&mut self, reply: Option<Reply>) -> (Stop, usize) {
-        let Slice { stop, work_us } = self.advance(reply);
-        (stop, work_us)
-    }
 }
 
 /// One uninterrupted run of a script.

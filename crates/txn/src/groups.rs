@@ -15,13 +15,3 @@ pub use crate::protocol::fork::Fork;
 pub use crate::protocol::locks::GroupNumber;
 pub use crate::state::group::record::slots_in;
 pub use crate::state::group::recovery_action::RecoveryAction;
-
-#[doc(hidden)]
-#[deprecated = "use `AccessPlan`"]
-pub use self::AccessPlan as Plan;
-#[doc(hidden)]
-#[deprecated = "use `CoordinatorTask`"]
-pub use self::CoordinatorTask as Routine;
-#[doc(hidden)]
-#[deprecated = "use `RecoveryAction`"]
-pub use self::RecoveryAction as Errand;

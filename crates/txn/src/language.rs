@@ -14,7 +14,7 @@ use crate::model::job::{Job, LanguageId};
 use crate::model::names::Name;
 use crate::model::page::Write;
 use crate::tx::Tx;
-use crate::tx::sweep_tasks::{SweepTask, run_tasks};
+use crate::tx::sweep_tasks::SweepTask;
 
 /// Which page of a listing a job reads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -111,14 +111,6 @@ pub trait Language: 'static {
     /// Lists the language's background work. A leader runs these tasks in this order, after the expiry of keys.
     fn sweep_tasks(self: Rc<Self>) -> Vec<SweepTask> {
         Vec::new()
-    }
-
-    /// Does a bounded slice of the language's background work; true if more is due at once. The database calls it only
-    /// if the language lists no tasks.
-    #[deprecated = "use `sweep_tasks`, whose tasks can report errors"]
-    fn sweep(self: Rc<Self>, tx: Rc<Tx>) -> impl Future<Output = bool> {
-        let tasks = self.sweep_tasks();
-        async move { run_tasks(&tx, &tasks).await }
     }
 
     /// Deletes some of the records of a [recorded](Tx::record_trim) trim, and stops soon after [`Tx::work_done`] has

@@ -12,7 +12,6 @@
 
 mod coordinator;
 mod database;
-mod deprecated;
 mod eviction;
 mod expiry;
 pub mod feed;
@@ -60,6 +59,3 @@ pub use tx::steady_calendar::SteadyDate;
 pub use tx::strings::StringEditor;
 pub use tx::sweep_tasks::SweepTask;
 pub use tx::walk::Walk;
-
-#[allow(deprecated, reason = "these are the deprecated names")]
-pub use self::deprecated::*;

@@ -191,11 +191,7 @@ fn forbid<'a>(source: &Source, own: &str, others: impl Iterator<Item = &'a &'a s
 }
 
 fn named_in(source: &Source) -> Vec<Named> {
-    let mut named = [imports(source), paths_in_place(source)].concat();
-    // Only the module that had a deprecated item can give it its old path, so any layer may re-export one.
-    let lines = Vec::from_iter(source.code.lines());
-    named.retain(|named| !lines[named.line - 1].starts_with("pub use crate::deprecated::"));
-    named
+    [imports(source), paths_in_place(source)].concat()
 }
 
 fn forbidden(source: &Source, named: &Named, own: &str, other: &str) -> Violation {

@@ -22,7 +22,3 @@ pub use plan::{RestorePlan, Step};
 pub use planner::{PlannedRestore, plan};
 pub use request::Request;
 pub use tables::{discard_tables, install_tables};
-
-#[doc(hidden)]
-#[deprecated = "use `restore::RestorePlan` and `restore::PlannedRestore`"]
-pub use self::{plan::RestorePlan as Plan, planner::PlannedRestore as Planned};

@@ -12,6 +12,3 @@ mod tasks;
 pub use crate::error::unknown_job;
 pub use crate::format::names::folder_of;
 pub use plan::BackupPlan;
-#[doc(hidden)]
-#[deprecated = "use `save::BackupPlan`"]
-pub use plan::BackupPlan as Plan;

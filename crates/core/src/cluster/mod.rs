@@ -75,12 +75,6 @@ pub use crate::cluster::splits::SlotGroup;
 pub use crate::cluster::upgrade::{UPGRADE_MARKER, Upgrade, UpgradeStep, has_upgrade_marker_form, upgrade_marker};
 pub use crate::cluster::voters::voters_wanted;
 
-#[doc(hidden)]
-#[deprecated = "use `LivenessView`, `RingPlan` and `PlannerTask`"]
-pub use crate::cluster::{
-    liveness_view::LivenessView as Survey, plan::RingPlan as Plan, planner::PlannerTask as Chore,
-};
-
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Cluster {
     /// Drawn at random when it was founded.

@@ -11,8 +11,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use torc_txn::codec::take_change;
-#[doc(hidden)]
-pub use torc_txn::names::is_name;
+use torc_txn::names::is_name;
 use torc_txn::{Database, Fronts, Name};
 
 use crate::base::cursor::Malformed;

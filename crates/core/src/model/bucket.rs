@@ -22,10 +22,6 @@ pub(crate) const DATABASES_WITH_OWN_BUCKET: Range<u8> = 2..DATABASES_MAX;
 /// Buckets that their first use creates have ids from here on. All other ids lie below it.
 pub(crate) const RESERVED_IDS: u32 = 1 << 31;
 
-#[doc(hidden)]
-#[deprecated = "use `TABLES_BUCKET` and `TABLES_BUCKET_ID`"]
-pub use self::{TABLES_BUCKET as POOL, TABLES_BUCKET_ID as POOL_ID};
-
 /// The name of the tables' bucket: the consistent bucket that holds all of DynamoDB's tables.
 pub const TABLES_BUCKET: &str = "ddb.";
 /// The id of the tables' bucket in every cluster, beyond those of the databases.

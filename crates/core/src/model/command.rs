@@ -334,10 +334,6 @@ pub struct CommandBatch {
     pub commands: Vec<Command>,
 }
 
-#[doc(hidden)]
-#[deprecated = "use `CommandBatch`"]
-pub use self::CommandBatch as Batch;
-
 /// What each replica holds for a key.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Inspect {

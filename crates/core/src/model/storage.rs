@@ -557,10 +557,6 @@ impl CachedRecords for Uncached {
     }
 }
 
-#[doc(hidden)]
-#[deprecated = "use `CachedRecords`"]
-pub use self::CachedRecords as AtHand;
-
 /// What a node writes when it stops cleanly, so that its next boot can go on numbering writes under the same ids
 /// ([`ActorId`](crate::base::id::ActorId)).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

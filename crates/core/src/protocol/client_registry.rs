@@ -13,10 +13,6 @@ use crate::base::cursor::{Cursor, Malformed};
 use crate::base::id::NodeId;
 use crate::base::packed::{Packed, enums, structs};
 
-#[doc(hidden)]
-#[deprecated = "use `RegistryMessage`"]
-pub use self::RegistryMessage as PresenceMessage;
-
 /// A key of a node's table, and its new value. `None` removes the key.
 pub type Change = (Bytes, Option<Bytes>);
 

@@ -16,7 +16,3 @@ pub mod step_aside;
 pub mod tombstone_gc;
 pub mod wire;
 pub mod work;
-
-#[doc(hidden)]
-#[deprecated = "use `client_registry`"]
-pub use self::client_registry as presence;

@@ -45,9 +45,6 @@ pub(crate) const HEARTBEAT_MS: u64 = 250;
 /// A member that has not heard a leader for this long, in milliseconds, would vote for another: six heartbeats. A
 /// leader that has not heard a majority for as long steps down.
 pub const ELECTION_TIMEOUT_MS: u64 = 1_500;
-#[doc(hidden)]
-#[deprecated = "use `ELECTION_TIMEOUT_MS`"]
-pub use self::ELECTION_TIMEOUT_MS as PATIENCE_MS;
 /// The election timeout, in milliseconds. It is randomized between this and twice this, so that two members seldom
 /// start at once.
 const SILENCE_MS: u64 = ELECTION_TIMEOUT_MS;
@@ -60,10 +57,6 @@ const ABANDONED_MS: u64 = 3_000;
 const LEAP_MAX: u64 = 1 << 48;
 /// No term or index above this is believed, so that even many leaps leave room to count on without an overflow.
 const NUMBER_MAX: u64 = 1 << 63;
-
-#[doc(hidden)]
-#[deprecated = "use `HardState`"]
-pub use self::HardState as Head;
 
 /// What a member finds on its disk.
 #[derive(Clone, Hash, Debug, Default)]

@@ -11,16 +11,9 @@ mod trend;
 pub use self::controller::{BUDGET_MAX, Controller, Delays};
 use self::trend::Trend;
 pub use self::trend::WorkBacklog;
-#[doc(hidden)]
-#[deprecated = "use `WorkBacklog`"]
-pub use self::trend::WorkBacklog as Backlog;
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
 use crate::protocol::work::{PaceChange, Work};
-
-#[doc(hidden)]
-#[allow(deprecated)]
-pub use crate::deprecated::Traffic;
 
 /// The floors, in bytes a second.
 pub const TRANSFERS_FLOOR: u64 = 4 << 20;

@@ -139,28 +139,6 @@ fn a_node_that_has_started_is_ready_once_all_that_live_use_it() {
     assert_eq!(cluster.nodes[&c].readiness(), Ok(()));
 }
 
-#[test]
-#[expect(deprecated)]
-fn the_deprecated_estimate_of_a_rebuild_follows_its_progress() {
-    let mut cluster = Cluster::with_partitions(2, 16);
-    let [a, b] = <[_; 2]>::try_from(cluster.names.clone()).expect("two");
-    let value = "v".repeat(60_000);
-    for key in 0..200 {
-        cluster.ask(a, put(DEFAULT, &key.to_string(), &value, None, W_ALL));
-    }
-    cluster.cut(b);
-    cluster.disks.get_mut(&b).expect("a disk").records.clear();
-    cluster.restart(b, BootState::default());
-    cluster.repair();
-    let mut estimates = Vec::new();
-    for _ in 0..1_000 {
-        cluster.run_for_ms(5);
-        estimates.extend(cluster.nodes[&b].rebuild_eta_ms(DEFAULT));
-    }
-    assert!(estimates.iter().max() > estimates.last(), "{estimates:?}");
-    assert_eq!(cluster.nodes[&b].rebuild_eta_ms(DEFAULT), None);
-}
-
 /// Where a node has held records before, each look passes their tombstones.
 #[test]
 #[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]

@@ -43,16 +43,5 @@ pub use session::shared::Shared;
 pub use statistics::Total;
 pub use tracking::TrackedGroup;
 
-// Former names.
-#[doc(hidden)]
-#[deprecated = "use `resp::HostRequest`"]
-pub use host::request::HostRequest as Errand;
-#[doc(hidden)]
-#[deprecated = "use `resp::RemoteCommands`"]
-pub use host::request::RemoteCommands as Sending;
-#[doc(hidden)]
-#[deprecated = "use `resp::TrackedGroup`"]
-pub use tracking::TrackedGroup as Source;
-
 #[cfg(test)]
 pub(crate) use wire::refused::of_failure;

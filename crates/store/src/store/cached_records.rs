@@ -7,7 +7,7 @@ use torc_core::model::bucket::StorageClass;
 use torc_core::model::causality::Record;
 use torc_core::model::key::RecordKey;
 use torc_core::model::outline::Depth;
-use torc_core::model::storage::{AtHand, Direction, Kept, PageSize, Range, ScanPage, TableUsage};
+use torc_core::model::storage::{CachedRecords, Direction, Kept, PageSize, Range, ScanPage, TableUsage};
 use torc_core::model::summary::Summarize;
 
 use super::small_keys::{PREFETCHED_FIELDS_MAX, head_and_end, is_within_one_key};
@@ -66,8 +66,7 @@ impl Store {
     }
 }
 
-// `AtHand` is the released name of `CachedRecords`, under which the list of exports knows this implementation.
-impl AtHand for Store {
+impl CachedRecords for Store {
     fn at_hand(&mut self, key: &RecordKey, class: StorageClass) -> Option<Option<&Arc<Record>>> {
         self.cached_or_loaded(key, class, Depth::Whole)
     }

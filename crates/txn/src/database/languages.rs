@@ -18,7 +18,6 @@ use crate::model::error::Error;
 use crate::model::job::{FEED_LANGUAGE, GROUP_LANGUAGE, Job, LanguageId};
 use crate::model::names::Name;
 use crate::model::page::Write;
-use crate::model::sweep::SweepProgress;
 use crate::participant::language::GroupLanguage;
 use crate::tx::sweep_tasks::SweepTask;
 use crate::tx::{TrimSweeper, Tx};
@@ -203,15 +202,7 @@ impl<L: Language> DynLanguage for L {
     }
 
     fn sweep_tasks(self: Rc<Self>) -> Vec<SweepTask> {
-        let tasks = Language::sweep_tasks(self.clone());
-        if !tasks.is_empty() {
-            return tasks;
-        }
-        vec![SweepTask::new("background work of the language", async move |tx| {
-            #[allow(deprecated, reason = "a language without tasks may implement this instead")]
-            let is_more = Language::sweep(self.clone(), tx.clone()).await;
-            Ok(SweepProgress::more_if(is_more))
-        })]
+        Language::sweep_tasks(self)
     }
 }
 

@@ -23,7 +23,3 @@ pub use copier::{Copied, Copier};
 pub use language::RESTORE_STEP;
 pub use loader::Loader;
 pub use watcher::{Change, Commit, Watcher};
-
-#[doc(hidden)]
-#[deprecated = "use `BackupPoint`"]
-pub use crate::model::feed::calls::BackupPoint as Mark;

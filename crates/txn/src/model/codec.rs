@@ -59,10 +59,6 @@ pub fn take_change<'a>(data: &mut &'a [u8]) -> Option<(&'a [u8], Option<&'a [u8]
     }
 }
 
-#[doc(hidden)]
-#[allow(deprecated)]
-pub use crate::deprecated::codec::skip_number;
-
 impl<'a> Reader<'a> {
     #[inline]
     pub fn new(whole: &'a Bytes) -> Self {

@@ -13,13 +13,6 @@ use crate::model::feed::records::Position;
 use crate::model::page::Range;
 use crate::model::slots::slot_of;
 
-#[doc(hidden)]
-#[deprecated = "use `Owner`"]
-pub use self::Owner as Home;
-#[doc(hidden)]
-#[deprecated = "use `owner_of`"]
-pub use self::owner_of as home_of;
-
 /// The name of a record: 8 to 4,096 bytes, ordered by bytes.
 pub type Name = Bytes;
 

@@ -6,10 +6,6 @@ use std::sync::LazyLock;
 
 use serde::{Deserialize, Serialize};
 
-#[doc(hidden)]
-#[deprecated = "use `SlotSet`"]
-pub use self::SlotSet as Slots;
-
 pub const SLOTS: u16 = 1 << 14;
 
 /// The slot of a key, as the Redis Cluster specification defines it: CRC-16/XMODEM of the key, or of what is between

@@ -25,9 +25,6 @@ struct Copier {
     is_waiting: Cell<bool>,
 }
 
-/// A language that lists no tasks, and passes the deprecated `sweep` on to one that does.
-struct Wrapper(Rc<Copier>);
-
 fn source(name: &str) -> Name {
     names::lasting(b'x', name.as_bytes())
 }
@@ -76,26 +73,6 @@ impl Language for Rc<Copier> {
             }),
             SweepTask::new("last", async |tx| copy(tx, "last").await),
         ]
-    }
-}
-
-impl Language for Wrapper {
-    const ID: LanguageId = LanguageId(9);
-
-    fn check(&self, job: Job) -> Option<Job> {
-        Some(job)
-    }
-
-    async fn run(self: Rc<Self>, _: Rc<Tx>, _: &Job) -> Result<()> {
-        Ok(())
-    }
-
-    fn refuse(&self, _: Error, _: &mut Vec<u8>) {}
-
-    #[allow(deprecated, reason = "it stands for a language that was written for release 0.4.0")]
-    async fn sweep(self: Rc<Self>, tx: Rc<Tx>) -> bool {
-        tx.get(&source("wrapper")).await;
-        Rc::new(self.0.clone()).sweep(tx).await
     }
 }
 
@@ -219,19 +196,6 @@ fn a_root_that_cannot_be_read_is_reported() {
     memory.corrupt.clear();
     memory.sweep();
     assert!(failing(&memory).is_empty());
-}
-
-#[test]
-fn a_language_without_tasks_still_sweeps_and_its_failures_are_reported() {
-    for (damaged, task) in [("wrapper", "background work of the language"), ("first", "first")] {
-        let mut memory = Memory::new(Languages::default().with(Wrapper(Rc::default())));
-        damage(&mut memory, damaged, true);
-        memory.sweep();
-        assert_eq!(failing(&memory), [task]);
-        repair(&mut memory, damaged);
-        sweep_for(&mut memory, 1);
-        assert!(failing(&memory).is_empty() && is_copied(&memory, "first"));
-    }
 }
 
 #[test]

@@ -24,10 +24,6 @@ use crate::model::bucket::{Bucket, Databases};
 
 pub use schedule::Schedule;
 
-#[doc(hidden)]
-#[deprecated = "use `TaskProgress`"]
-pub use self::TaskProgress as Progress;
-
 /// These bounds keep a snapshot of the cluster state within one frame.
 pub const PLAN_BYTES_MAX: usize = 4 << 20;
 pub const TEXT_BYTES_MAX: usize = 8 << 10;

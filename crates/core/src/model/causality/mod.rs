@@ -46,7 +46,3 @@ pub use token::ClientContext;
 pub use value::{Payload, Value};
 pub(crate) use visibility::FieldFilter;
 pub use writes::{Due, Lifetime, Step, Writes};
-
-#[doc(hidden)]
-#[deprecated = "use `RequestRecord` and `RequestRecords`"]
-pub use request_records::{RequestRecord as RequestMark, RequestRecords as RequestMarks};

@@ -34,10 +34,6 @@ use crate::site::background::pacer::Pacer;
 use crate::site::background::{Runs, microseconds_at, page_at};
 use crate::site::backlog::Account;
 
-#[doc(hidden)]
-#[allow(deprecated)]
-pub use crate::deprecated::fingerprint;
-
 /// How long an unanswered pull is waited for, in milliseconds.
 const PULL_TIMEOUT_MS: u64 = 5_000;
 /// The delay before retrying a place of which something could not be read or merged, in milliseconds.
@@ -90,14 +86,6 @@ impl Pulling {
     }
 }
 
-/// A bucket's rebuild as a whole.
-#[derive(Clone, Copy, Debug)]
-struct Begun {
-    at: Time,
-    /// How many of the bucket's places are fully pulled.
-    done: usize,
-}
-
 /// What is left to pull.
 #[derive(Debug, Default)]
 pub struct Rebuild {
@@ -109,7 +97,8 @@ pub struct Rebuild {
     /// Places that are fully pulled.
     pulled: BTreeMap<Place, Aim>,
     pub(crate) doubts: Doubts,
-    begun: BTreeMap<BucketId, Begun>,
+    /// The buckets that are being rebuilt, each with the number of its places that are fully pulled.
+    begun: BTreeMap<BucketId, usize>,
     /// Replicas that are not asked before then.
     refused: BTreeMap<NodeId, Time>,
     /// Paces all pages to the capacity that the clients of both nodes leave.
@@ -146,7 +135,7 @@ impl Rebuild {
             return true;
         }
         if aim == Aim::Restore {
-            self.begun.entry(place.1).or_insert(Begun { at, done: 0 });
+            self.begun.entry(place.1).or_default();
         }
         self.left.insert((aim, place), sources);
         self.due = at;
@@ -383,7 +372,7 @@ impl Rebuild {
         self.pulled.insert(place, aim);
         self.begun
             .entry(place.1)
-            .and_modify(|begun| begun.done += usize::from(aim == Aim::Restore));
+            .and_modify(|done| *done += usize::from(aim == Aim::Restore));
     }
 
     fn take_pulling(&mut self, from: NodeId, op: OpId) -> Option<(Place, Pulling)> {
@@ -496,13 +485,8 @@ impl Rebuild {
     /// Share of a bucket's rebuild that is done, 0 to 1.
     #[must_use]
     pub fn progress(&self, bucket: BucketId) -> f64 {
-        let done = self.begun.get(&bucket).map_or(0, |begun| begun.done);
+        let done = self.begun.get(&bucket).copied().unwrap_or(0);
         done as f64 / (done + self.left_of(bucket).count()).max(1) as f64
-    }
-
-    /// When a bucket's rebuild began, if it is under way.
-    pub(crate) fn began_at(&self, bucket: BucketId) -> Option<Time> {
-        self.begun.get(&bucket).map(|begun| begun.at)
     }
 
     /// The replicas without which a bucket's rebuild can't end, each once, and what they lack.

@@ -228,8 +228,7 @@ mod tests {
         peers.is_clock_healthy(now)
     }
 
-    /// Of two clocks the later one gave the date. The leader trusted it if its own was the earlier, and deleted items
-    /// early.
+    /// Two clocks that differ leave the date disputed, so nothing is deleted by the later one.
     #[test]
     fn the_date_of_groups_is_that_of_a_majority_or_is_disputed() {
         let check = |skews: &[i64], error_ms, is_disputed| {

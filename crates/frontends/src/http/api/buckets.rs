@@ -158,7 +158,7 @@ words! {
     expecting = "'placement' is \"spread\", or copies by data centre such as {\"dc1\":2,\"dc2\":1}"
 )]
 pub enum PlacementView {
-    /// `spread`: over as many data centres, racks and machines as there are.
+    /// `spread`: over the racks and machines of the data centres that hold the bucket.
     #[schemars(extend("enum" = ["spread"]))]
     Named(String),
     /// This many in each of these data centres.

@@ -52,7 +52,7 @@ pub(crate) fn readwrite(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
 /// True if PUBSUB is to show no subscribers, because the client adds up the answers of all nodes, as ioredis and GLIDE
 /// do, and gets the whole count from the primary.
 pub(super) fn leaves_counts_to_primary(call: &Call<'_>) -> bool {
-    /// These send READONLY to every node, and ask only one. That may be a former primary.
+    /// These libraries send READONLY to every node, but PUBSUB to only one, which must therefore answer in full.
     const ASKING_ONE_NODE: [&str; 2] = ["redis-py", "go-redis"];
     let session = &*call.session;
     if !session.is_for_replica || ASKING_ONE_NODE.iter().any(|name| session.library.starts_with(name)) {

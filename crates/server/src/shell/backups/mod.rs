@@ -79,7 +79,7 @@ async fn follow(shell: &Shell, begun: &Job) {
 /// Cleans up after a failed restore. The hidden buckets that it has loaded into are dropped when the job ends, but its
 /// DynamoDB tables lie in the bucket that all tables share, so one node must delete them.
 async fn discard_tables_if_failed(shell: &Shell, job: &Job) {
-    let has_tables = serde_json::from_slice::<restore::Plan>(&job.plan).is_ok_and(|plan| plan.has_tables());
+    let has_tables = serde_json::from_slice::<restore::RestorePlan>(&job.plan).is_ok_and(|plan| plan.has_tables());
     let has_failed =
         |(ended, error): &(Job, Option<_>)| ended.number == job.number && error.is_some() && is_cleaner(shell, ended);
     if has_tables && cluster(shell).backups().ended.iter().any(has_failed) {

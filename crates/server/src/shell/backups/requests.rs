@@ -76,7 +76,7 @@ fn status(shell: &Shell) -> BackupStatus {
 pub(super) async fn begin_backup(shell: &Shell, request: NewBackup) -> Result<BackupJob, Problem> {
     let config = &shell.shared.config;
     let cluster = idle_cluster(shell).await?;
-    let mut plan = save::Plan {
+    let mut plan = save::BackupPlan {
         cluster_name: config.cluster.clone(),
         is_full: request.full,
         key: with_settings(shell, |config| archive::keys(config).map(|keys| keys.id())).await?,
@@ -84,7 +84,7 @@ pub(super) async fn begin_backup(shell: &Shell, request: NewBackup) -> Result<Ba
         keep_ms: config.backup.keep_days * DAY_MS,
         feed_ms: config.feed_ms(),
         bytes_per_second: request.bytes_per_second.unwrap_or(config.backup.bytes_per_second.0),
-        ..save::Plan::default()
+        ..save::BackupPlan::default()
     };
     let tasks = plan.tasks(&cluster);
     let time = rfc3339(Wall(now_ms(shell))).replace(['-', ':'], "");

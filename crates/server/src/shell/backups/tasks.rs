@@ -126,7 +126,7 @@ impl Task<'_> {
         let now_ms = now_ms(self.shell);
         match job.kind {
             JobKind::Backup => {
-                let plan: save::Plan = self.plan()?;
+                let plan: save::BackupPlan = self.plan()?;
                 let rate = plan.bytes_per_second;
                 return self
                     .on_worker_thread(rate, async move |worker| {
@@ -147,7 +147,7 @@ impl Task<'_> {
                 self.on_worker_thread(plan.bytes_per_second, work).await?;
             }
             JobKind::Restore => {
-                let plan: restore::Plan = self.plan()?;
+                let plan: restore::RestorePlan = self.plan()?;
                 match *plan.steps().get(at).ok_or_else(save::unknown_job)? {
                     Step::Hide => self.hide(&plan).await?,
                     Step::Publish => self.publish(plan).await?,
@@ -165,9 +165,9 @@ impl Task<'_> {
     }
 
     /// Creates the hidden buckets that a restore loads into, and the bucket of DynamoDB's tables if it needs that.
-    async fn hide(&self, plan: &restore::Plan) -> Result<()> {
+    async fn hide(&self, plan: &restore::RestorePlan) -> Result<()> {
         for settings in plan.settings() {
-            self.decide(move |cluster| restore::Plan::to_hide(cluster, settings.clone()))
+            self.decide(move |cluster| restore::RestorePlan::to_hide(cluster, settings.clone()))
                 .await?;
         }
         let plan = Arc::new(plan.clone());
@@ -177,7 +177,7 @@ impl Task<'_> {
 
     /// Gives the bucket of DynamoDB's tables the number of replicas and of Raft groups that the plan asks for. It
     /// retries, because the cluster group refuses to change a bucket's replication while that bucket moves.
-    async fn adjust_tables_bucket(&self, plan: &restore::Plan) -> Result<()> {
+    async fn adjust_tables_bucket(&self, plan: &restore::RestorePlan) -> Result<()> {
         let plan = Arc::new(plan.clone());
         let give_up_at = Instant::now() + self.time_max();
         let make = move |cluster: &Cluster| plan.to_adjust_tables_bucket(cluster);
@@ -194,7 +194,7 @@ impl Task<'_> {
     }
 
     /// Ends a restore: makes the hidden buckets and tables visible, then applies the remaining settings and the users.
-    async fn publish(&self, plan: restore::Plan) -> Result<()> {
+    async fn publish(&self, plan: restore::RestorePlan) -> Result<()> {
         let shell = self.shell;
         let number = self.job.number;
         let path = plan.manifest.clone();

@@ -27,7 +27,7 @@ use crate::http::encoding::percent;
 use crate::http::reply::problem::{Code, Problem};
 use crate::http::request::{Request, object};
 
-/// The default placement: replicas are spread over as many data centres, racks and machines as there are.
+/// The default placement: replicas are spread over the racks and machines of the bucket's data centres.
 const SPREAD: &str = "spread";
 /// The highest `from`. Later buckets begin above it, and must stay exact as Lua and JavaScript numbers.
 const FROM_MAX: u64 = 1 << 52;
