@@ -310,9 +310,13 @@ impl Gather {
                 self.reply.add(cx.reply.protocol, |writer| writer.bulk_or_nil(value))?;
             }
             Gathering::Delete if !found.siblings.is_empty() => {
-                let key = self.words.args().bytes(self.part.start + index);
-                let delete = delete_found(self.scope.target(key), found.context, self.scope.options);
-                self.follow_ups.push(delete);
+                let (args, at) = (self.words.args(), self.part.start + index);
+                // A part's keys are all read before any is deleted, so a key that it repeats is found again.
+                let is_repeated = (self.part.start..at).any(|earlier| args.at(earlier) == args.at(at));
+                if !is_repeated {
+                    let delete = delete_found(self.scope.target(args.bytes(at)), found.context, self.scope.options);
+                    self.follow_ups.push(delete);
+                }
             }
             Gathering::Delete => {}
             _ => self.sum += i64::from(!found.siblings.is_empty()),

@@ -74,6 +74,16 @@ fn the_commands_on_one_key_are_one_update_whatever_comes_between_them() {
 }
 
 #[test]
+fn del_counts_a_repeated_key_once() {
+    for conflict in CONFLICTS {
+        let mut client = client_of(conflict);
+        client.ask("MSET k 1 l 2");
+        assert_eq!(client.ask("DEL k l k m l"), ":2\r\n", "{conflict:?}");
+        assert_eq!(client.ask("EXISTS k l"), ":0\r\n", "{conflict:?}");
+    }
+}
+
+#[test]
 fn exec_applies_nothing_after_a_refusal() {
     let long = "x".repeat(101);
     let long_key = "x".repeat(2_049);
