@@ -310,7 +310,8 @@ impl Gather {
                 self.reply.add(cx.reply.protocol, |writer| writer.bulk_or_nil(value))?;
             }
             Gathering::Delete if !found.siblings.is_empty() => {
-                let (args, at) = (self.words.args(), self.part.start + index);
+                let args = self.words.args();
+                let at = self.part.start + index;
                 // A part's keys are all read before any is deleted, so a key that it repeats is found again.
                 let is_repeated = (self.part.start..at).any(|earlier| args.at(earlier) == args.at(at));
                 if !is_repeated {
