@@ -173,6 +173,8 @@ impl<'a> Copy<'a> {
 
     /// Sends the part, unless it would do nothing, and begins the next.
     fn send(&mut self) -> Result<(), Failure> {
+        // The node checks the same, but sees nothing of a trial.
+        (self.part.check_items()).map_err(|error| Failure::local("bad_request", error.message))?;
         if !self.part.is_empty() && !self.is_trial {
             let sent = self.put();
             self.is_begun |= !sent.as_ref().is_err_and(|why| why.error["outcome"] == "not_applied");

@@ -7,10 +7,8 @@
 use crate::commands::leases;
 use crate::limits::LOADED_REVISION_MAX;
 use crate::protocol::error::{Code, Error, Result};
-use crate::protocol::messages::kv::KeyValue;
 use crate::protocol::messages::load::LoadRequest;
 use crate::storage::history::History;
-use crate::storage::leases::NO_LEASE;
 use crate::storage::names::Position;
 
 /// How far a copy may begin above a bucket that is ahead of its source. The next bucket of the name begins 2^32 above.
@@ -74,25 +72,13 @@ fn first_revision(source: i64, own: i64) -> i64 {
 fn check(part: &LoadRequest, own: i64) -> Result<()> {
     // A source that is behind the bucket's own revisions can't carry it beyond what a restore skips.
     let revision_max = LOADED_REVISION_MAX.max(own);
-    let is_possible = |kv: &KeyValue| {
-        let is_in_order = 0 < kv.create_revision && kv.create_revision <= kv.mod_revision;
-        is_in_order && kv.mod_revision <= part.revision && (1..=LOADED_REVISION_MAX).contains(&kv.version)
-    };
     if !(1..=revision_max).contains(&part.revision) {
         Err(Error::invalid(format!(
             "the source is at revision {}, and may be at 1 to {revision_max}; create the bucket with the \
              source's revision as 'from', as `torc load` does",
             part.revision
         )))
-    } else if part.kvs.iter().any(|kv| kv.key.is_empty()) {
-        Err(Error::EMPTY_KEY)
-    } else if !part.kvs.iter().all(is_possible) {
-        Err(Error::invalid(
-            "a key has a version or revisions that the source can't have given it",
-        ))
-    } else if part.leases.iter().any(|lease| lease.id == NO_LEASE) {
-        Err(Error::invalid("a lease has no ID"))
     } else {
-        Ok(())
+        part.check_items()
     }
 }

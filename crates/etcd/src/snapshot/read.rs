@@ -102,6 +102,10 @@ impl<F: Read + Seek> Reader<F> {
     pub fn next_key(&mut self) -> io::Result<Option<KeyValue>> {
         while let Some((revision, value)) = self.walk.next(&mut self.database)? {
             let kv = KeyValue::decode(value).map_err(|_| damaged("a key can't be read"))?;
+            // `etcdutl snapshot restore --bump-revision` marks its revision with an empty entry, which is no key.
+            if kv.key.is_empty() {
+                continue;
+            }
             let hash = *digest(&SHA256, &kv.key).as_ref().first_chunk().expect("it is longer");
             let is_deletion = revision.len() > REVISION_BYTES;
             if self.met.insert(hash) && !is_deletion {

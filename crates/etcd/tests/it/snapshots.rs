@@ -5,8 +5,9 @@ use std::io::Cursor;
 use bytes::Bytes;
 use torc_etcd::InMemory;
 use torc_etcd::client::Dump;
-use torc_etcd::protocol::messages::kv::HeaderResponse;
+use torc_etcd::protocol::messages::kv::{HeaderResponse, KeyValue};
 use torc_etcd::protocol::messages::lease::LeaseId;
+use torc_etcd::protocol::messages::load::LoadRequest;
 use torc_etcd::protocol::methods::Method;
 use torc_etcd::snapshot::{Reader, Writer, is_start};
 
@@ -79,4 +80,26 @@ fn a_file_that_is_changed_or_cut_short_is_refused() {
     file[20_000] ^= 1;
     assert!(refusal(&file).contains("checksum"));
     assert!(refusal(&[b'x'; 9_000]).contains("no snapshot"));
+}
+
+/// A restore with `--bump-revision` leaves an empty entry in the history, which was taken for a key.
+#[test]
+fn the_entry_that_bumps_the_revision_is_no_key() {
+    let key = KeyValue {
+        key: "k".into(),
+        mod_revision: 2,
+        ..KeyValue::default()
+    };
+    let mut writer = Writer::new(Cursor::new(Vec::new()));
+    let part = LoadRequest {
+        revision: 1_000_000,
+        kvs: vec![KeyValue::default(), key.clone()],
+        ..LoadRequest::default()
+    };
+    writer.add(&part).unwrap();
+    let mut file = Vec::new();
+    let out = &mut file;
+    writer.finish(|_| out).unwrap();
+    let mut reader = Reader::open(Cursor::new(file)).unwrap();
+    assert_eq!(Vec::from_iter(std::iter::from_fn(|| reader.next_key().unwrap())), [key]);
 }

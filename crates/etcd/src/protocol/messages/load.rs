@@ -2,7 +2,8 @@
 
 use super::kv::KeyValue;
 use super::lease::LeaseGrantRequest;
-use crate::protocol::error::Result;
+use crate::limits::{LEASE_SECONDS_MAX, LOADED_REVISION_MAX};
+use crate::protocol::error::{Error, Result};
 use crate::protocol::json::{Json, messages};
 use crate::protocol::methods::parse;
 
@@ -23,6 +24,27 @@ impl LoadRequest {
     /// An empty part changes nothing, and so only asks whether the bucket would take the copy.
     pub fn is_empty(&self) -> bool {
         self.kvs.is_empty() && self.leases.is_empty() && !self.is_last
+    }
+
+    /// Fails for a key or a lease that no etcd at this revision can have.
+    pub fn check_items(&self) -> Result<()> {
+        let is_possible = |kv: &KeyValue| {
+            let is_in_order = 0 < kv.create_revision && kv.create_revision <= kv.mod_revision;
+            is_in_order && kv.mod_revision <= self.revision && (1..=LOADED_REVISION_MAX).contains(&kv.version)
+        };
+        if self.kvs.iter().any(|kv| kv.key.is_empty()) {
+            Err(Error::EMPTY_KEY)
+        } else if !self.kvs.iter().all(is_possible) {
+            Err(Error::invalid(
+                "a key has a version or revisions that the source can't have given it",
+            ))
+        } else if self.leases.iter().any(|lease| lease.id == 0) {
+            Err(Error::invalid("a lease has no ID"))
+        } else if self.leases.iter().any(|lease| lease.ttl > LEASE_SECONDS_MAX) {
+            Err(Error::TTL_TOO_LARGE)
+        } else {
+            Ok(())
+        }
     }
 
     pub(crate) fn of_json(text: &[u8]) -> Result<Self> {
