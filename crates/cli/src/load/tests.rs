@@ -92,6 +92,9 @@ fn the_rest_of_a_row_stays_as_it_is_typed() {
 #[test]
 fn options_settle_what_a_file_leaves_open() {
     assert_rows("", "key,value,ttl\na, 1 ,60\nb,,\n", &["a= 1  for 60", "b="]);
+    let saved = "key;value;ttl\na;1;3600.0\nb;2;60,00\nc;3;3.600E+03\n";
+    assert_rows("", saved, &["a=1 for 3600", "b=2 for 60", "c=3 for 3600"]);
+    assert_rows("", r#"{"key":"a","value":"1","ttl":3600.0}"#, &["a=1 for 3600"]);
     assert_rows(
         "--key k --ttl-column t",
         "{\"k\":1,\"t\":5,\"v\":0}{\"k\":2,\"v\":0}",
@@ -135,6 +138,7 @@ fn what_is_ambiguous_is_refused_with_its_line_and_cause() {
         ),
         ("", b"key,value\n,1\n", 2, "key is empty"),
         ("", b"key,value,ttl\na,1,1.000\n", 2, "whole seconds"),
+        ("", b"key,value,ttl\na,1,60.5\n", 2, "whole seconds"),
         ("", b"key,value\na,1\nzo\xeb,2\n", 3, "--encoding windows-1252"),
         ("", b"PK\x03\x04", 1, "save the sheet as CSV"),
         ("", b"{\"key\":1,\"value\":1}\r\n{\"key\":2}", 2, "no column 'value'"),

@@ -310,14 +310,22 @@ fn object<'a>(cells: impl Iterator<Item = Cell<'a>>) -> Result<String, String> {
 fn ttl(cell: Cell<'_>) -> Result<Option<u64>, String> {
     match cell.text.trim() {
         text if text.is_empty() || cell.json == Some("null") => Ok(None),
-        text => match text.parse() {
-            Ok(seconds @ 1..=TTL_SECONDS_MAX) => Ok(Some(seconds)),
+        text => match whole_number(text) {
+            Some(seconds @ 1..=TTL_SECONDS_MAX) => Ok(Some(seconds)),
             _ => Err(format!(
                 "the time to live is {}; it can be whole seconds, 1 to {TTL_SECONDS_MAX}, or empty",
                 quoted(text)
             )),
         },
     }
+}
+
+/// A spreadsheet may save 3600 as `3600.0`, `3600,00` or `3.6E+03`. `3.000` is refused, since it may mean 3 or 3000.
+fn whole_number(text: &str) -> Option<u64> {
+    let text = text.replace(',', ".");
+    let is_grouped = |(whole, rest): (&str, &str)| whole.trim_start_matches('+').len() <= 3 && rest == "000";
+    let number: f64 = text.parse().ok()?;
+    (number.fract() == 0.0 && !text.split_once('.').is_some_and(is_grouped)).then_some(number as u64)
 }
 
 fn is_named(name: &str, wanted: &str) -> bool {
