@@ -11,9 +11,9 @@ fuzz_target!(|data: &[u8]| {
     drop(wire::read_reply(&mut &data[..]));
     let mut memory = Memory::new(None);
     let magic: &[u8] = if data.len().is_multiple_of(2) {
-        b"REDIS0012"
+        b"REDIS0017"
     } else {
-        b"VALKEY080"
+        b"VALKEY081"
     };
     drop(rdb::read_file(&[magic, data].concat()[..], 0, &mut |found| {
         if let Found::Key { key, piece, .. } = found {

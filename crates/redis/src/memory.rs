@@ -1,4 +1,4 @@
-//! A driver for tests: commands over a map in memory.
+//! A driver for tests and for `torc load --check`: commands over a map in memory.
 
 use std::ops::{Deref, DerefMut};
 use std::rc::Rc;

@@ -7,10 +7,12 @@ use bytes::Bytes;
 use crate::backup::piece::Piece;
 use crate::protocol::number;
 use crate::rdb::input::Input;
-use crate::rdb::{Damage, LIBRARY, VALKEY_VERSION_MIN, values};
+use crate::rdb::{Damage, HELD_STRING_BYTES_MAX, KEY_METADATA, LIBRARY, NO_EVICTION, foreign, templates, values};
 
-/// In Redis, what modules have attached to the next key. In Valkey, slots that are being moved.
-const KEY_METADATA: u8 = 243;
+/// Types count up from 0, and opcodes down from 255.
+const OPCODE_MIN: u8 = 128;
+/// In Redis, the field names of compact hashes. In Valkey, a write that came while the snapshot was sent to a replica.
+const TEMPLATE_OR_WRITE: u8 = 242;
 const SLOT_SIZES: u8 = 244;
 const MODULE_DATA: u8 = 247;
 const IDLE_TIME: u8 = 248;
@@ -25,14 +27,16 @@ const END: u8 = 255;
 const CHECKSUM_VERSION_MIN: u32 = 5;
 /// The longest string that is read, which is Redis's default limit too.
 const STRING_BYTES_MAX: u64 = 512 << 20;
-/// The longest string, compact list or element that is held in memory: four times the largest value of any bucket.
-const HELD_BYTES_MAX: u64 = 32 << 20;
+/// The longest line with a length in RESP: a mark, 20 digits, and the line's end.
+const LINE_BYTES_MAX: usize = 23;
 
 /// One item of an RDB file. The items are reported in the file's order.
 #[derive(Debug)]
 pub enum Found {
     /// A key, or a part of a large one.
     Key { database: u64, key: Bytes, piece: Piece },
+    /// A command that applies to the keys before it.
+    Write { database: u64, words: Vec<Bytes> },
     /// Libraries of functions belong to no database.
     Library(Piece),
     /// A key of a module's type, which Torc can't hold.
@@ -45,9 +49,9 @@ pub enum Found {
     ModuleData { type_name: String },
     /// The database that is selected at the start of the replication stream which follows this file.
     FirstDatabase(u64),
-    /// A key that was skipped, or without a `database` a library. Pieces of it may have come, but no last one, and they
-    /// may lack elements. `key` is empty if it is too long itself.
-    TooLarge {
+    /// A key or a write that Torc can't hold, or without a `database` a library. Pieces of it may have come, but no
+    /// last one, and they may lack elements. `key` is empty if it is too long itself.
+    Skipped {
         database: Option<u64>,
         key: Bytes,
         why: String,
@@ -97,7 +101,7 @@ fn read<E: From<Damage>>(
     visit: &mut dyn FnMut(Found) -> Result<(), E>,
 ) -> Result<(), E> {
     let input = &mut Input::new(source, STRING_BYTES_MAX);
-    input.held_bytes_max = HELD_BYTES_MAX;
+    input.held_bytes_max = HELD_STRING_BYTES_MAX;
     input.version = version_in(&input.array()?).ok_or_else(|| input.damage("this is no RDB file"))?;
     let mut database = 0;
     let mut expires_ms = None;
@@ -110,15 +114,18 @@ fn read<E: From<Damage>>(
             EXPIRES_MS => expires_ms = Some(input.time()?.unwrap_or(0)),
             EXPIRES_SECONDS => expires_ms = Some(u64::from(u32::from_le_bytes(input.array()?)) * 1_000),
             LIBRARY => visit(read_library(input)?)?,
+            TEMPLATE_OR_WRITE if input.is_of_valkey() => visit(read_write(database, input)?)?,
+            TEMPLATE_OR_WRITE => templates::read_template(input)?,
+            NO_EVICTION if !input.is_of_valkey() => {}
             MODULE_DATA => visit(Found::ModuleData {
-                type_name: values::skip_module(input)?,
+                type_name: foreign::skip_module(input)?,
             })?,
             AUX => {
                 let name = input.string()?;
                 let value = input.string()?;
                 if (name == "aof-base" || name == "aof-preamble") && value == "1" && !may_be_base {
                     let why = "it is the start of an append-only file, and lacks the later writes; name its folder";
-                    return Err(input.damage(why).into());
+                    return Err(input.refusal(why).into());
                 }
                 if let Some(first) = number::cursor(&value)
                     && name == "repl-stream-db"
@@ -129,7 +136,7 @@ fn read<E: From<Damage>>(
             opcode @ (KEY_METADATA | SLOT_SIZES | IDLE_TIME | FREQUENCY | SIZES) => skip(opcode, input)?,
             values::MODULE => {
                 let key = input.string()?;
-                let type_name = values::skip_module(input)?;
+                let type_name = foreign::skip_module(input)?;
                 visit(Found::Foreign {
                     database,
                     key,
@@ -137,6 +144,7 @@ fn read<E: From<Damage>>(
                 })?;
                 expires_ms = None;
             }
+            opcode @ OPCODE_MIN.. => return Err(input.unknown(&format!("the opcode {opcode}")).into()),
             encoding => {
                 let key = input.string()?;
                 let expires_ms = expires_ms.take();
@@ -148,7 +156,7 @@ fn read<E: From<Damage>>(
                 })?;
                 if let Some(why) = input.excess.take() {
                     let database = Some(database);
-                    visit(Found::TooLarge { database, key, why })?;
+                    visit(Found::Skipped { database, key, why })?;
                 }
                 input.key = None;
             }
@@ -160,7 +168,7 @@ fn read<E: From<Damage>>(
         let said = u64::from_le_bytes(input.array()?);
         if said != right && said != 0 {
             return Err(input
-                .damage("the checksum does not match, so some byte before it is damaged")
+                .refusal("the checksum does not match, so some byte before it is damaged")
                 .into());
         }
     }
@@ -171,7 +179,7 @@ fn read_library(input: &mut Input<impl Read>) -> Result<Found, Damage> {
     let text = input.string()?;
     Ok(match input.excess.take() {
         None => Found::Library(Piece::of_library(text)),
-        Some(why) => Found::TooLarge {
+        Some(why) => Found::Skipped {
             database: None,
             key: "a library of functions".into(),
             why,
@@ -179,17 +187,49 @@ fn read_library(input: &mut Input<impl Read>) -> Result<Found, Damage> {
     })
 }
 
+/// Reads a command in RESP.
+fn read_write(database: u64, input: &mut Input<impl Read>) -> Result<Found, Damage> {
+    let mut words = Vec::new();
+    let mut bytes = 0;
+    for _ in 0..read_line(b"*", input)? {
+        let length = read_line(b"$", input)?;
+        let word = input.bytes(length)?;
+        if input.array()? != *b"\r\n" {
+            return Err(input.damage("a write is damaged"));
+        }
+        bytes += length + size_of::<Bytes>() as u64;
+        if bytes <= HELD_STRING_BYTES_MAX {
+            words.push(word);
+        }
+    }
+    if bytes <= HELD_STRING_BYTES_MAX {
+        return Ok(Found::Write { database, words });
+    }
+    Ok(Found::Skipped {
+        database: Some(database),
+        key: words[..words.len().min(2)].join(&b' ').into(),
+        why: format!("this write has more than {HELD_STRING_BYTES_MAX} bytes"),
+    })
+}
+
+/// Reads a line such as `*3` or `$5`.
+fn read_line(mark: &[u8], input: &mut Input<impl Read>) -> Result<u64, Damage> {
+    let mut line = Vec::new();
+    while !line.ends_with(b"\r\n") && line.len() < LINE_BYTES_MAX {
+        line.push(input.byte()?);
+    }
+    let digits = line.strip_prefix(mark).and_then(|rest| rest.strip_suffix(b"\r\n"));
+    (digits.and_then(number::cursor)).ok_or_else(|| input.damage("a write is damaged"))
+}
+
 /// Skips the data of an opcode that only matters to a running Redis, such as a key's idle time.
 fn skip(opcode: u8, input: &mut Input<impl Read>) -> Result<(), Damage> {
     match opcode {
-        KEY_METADATA if input.version >= VALKEY_VERSION_MIN => {
+        KEY_METADATA if input.is_of_valkey() => {
             input.string()?;
             (0..input.length()?).try_for_each(|_| input.skip_lengths(2))
         }
-        KEY_METADATA => (0..input.length()?).try_for_each(|_| {
-            input.array::<4>()?;
-            values::skip_module_values(input)
-        }),
+        KEY_METADATA => foreign::skip_key_metadata(input),
         SLOT_SIZES => input.skip_lengths(3),
         SIZES => input.skip_lengths(2),
         IDLE_TIME => input.skip_lengths(1),
@@ -203,13 +243,17 @@ fn read_key<E: From<Damage>>(
     input: &mut Input<impl Read>,
     give: &mut dyn FnMut(u64, Piece) -> Result<(), E>,
 ) -> Result<(), E> {
+    if let Some(why) = foreign::skip(encoding, input)? {
+        input.excess = Some(why);
+        return Ok(());
+    }
     let kind = values::kind_of(encoding, input)?;
     let mut elements = Vec::new();
     let mut bytes = 0;
     let mut number = 0;
     let mut is_too_long = input.excess.is_some();
     values::read(encoding, input, &mut |element| {
-        is_too_long |= element.bytes() as u64 > HELD_BYTES_MAX;
+        is_too_long |= element.bytes() as u64 > HELD_STRING_BYTES_MAX;
         if is_too_long {
             return Ok(());
         }

@@ -5,16 +5,23 @@
 //! string:  a length and its bytes  |  c0, c1, c2 and an integer of 1, 2, 4 bytes  |  c3, two lengths, LZF
 //! ```
 
+use std::collections::BTreeMap;
 use std::io::{ErrorKind, Read};
+use std::rc::Rc;
 
 use bytes::Bytes;
 use crc_fast::{CrcAlgorithm, Digest};
 
 use crate::collection::stream_id::StreamId;
-use crate::rdb::Damage;
+use crate::rdb::{Damage, HELD_STRING_BYTES_MAX};
 
 /// Up to this size a string is allocated at once. A longer one grows as its bytes arrive.
 const TRUSTED_BYTES_MAX: u64 = 64 << 10;
+/// Valkey counts its versions from here, and has other types than Redis from 22 on.
+const VALKEY_VERSION_MIN: u32 = 80;
+/// The versions that Redis 8.12 and Valkey 9.2 write. A later one is read as far as it has nothing new.
+const REDIS_VERSION_MAX: u32 = 17;
+const VALKEY_VERSION_MAX: u32 = 81;
 
 pub(super) struct Input<R> {
     /// The version of the RDB format that is being read.
@@ -25,12 +32,15 @@ pub(super) struct Input<R> {
     pub unpacked_bytes_left: u64,
     /// A longer string is skipped, and read as an empty one. `excess` then says so.
     pub held_bytes_max: u64,
-    /// The limit for which some of the current value was skipped. The caller must not use that value.
+    /// Why some of the current value was skipped, such as for a limit. The caller must not use that value.
     pub excess: Option<String>,
+    /// The field names that compact hashes refer to, and the memory that they take.
+    pub templates: BTreeMap<u64, Rc<[Bytes]>>,
+    pub template_bytes: u64,
+    pub string_bytes_max: u64,
     source: R,
     offset: u64,
     digest: Digest,
-    string_bytes_max: u64,
 }
 
 impl Input<&[u8]> {
@@ -47,6 +57,8 @@ impl<R: Read> Input<R> {
             unpacked_bytes_left: u64::MAX,
             held_bytes_max: u64::MAX,
             excess: None,
+            templates: BTreeMap::new(),
+            template_bytes: 0,
             source,
             offset: 0,
             digest: Digest::new(CrcAlgorithm::Crc64Redis),
@@ -54,12 +66,38 @@ impl<R: Read> Input<R> {
         }
     }
 
-    /// An error for malformed input at the current offset and key.
+    pub(super) fn is_of_valkey(&self) -> bool {
+        self.version >= VALKEY_VERSION_MIN
+    }
+
+    /// An error for malformed input. In a version that is newer than this reader, it may well be a new form instead.
     pub(super) fn damage(&self, what: impl Into<String>) -> Damage {
+        match self.version {
+            ..=REDIS_VERSION_MAX | VALKEY_VERSION_MIN..=VALKEY_VERSION_MAX => self.refusal(what),
+            _ => self.unknown("this form of data"),
+        }
+    }
+
+    /// An error for what a later release of Redis may have added.
+    pub(super) fn unknown(&self, what: &str) -> Damage {
+        let what = format!(
+            "this release of Torc does not know {what} in RDB version {}; it reads what Redis 8.12 and Valkey 9.2 \
+             write. Upgrade Torc, or delete or convert such keys at their source",
+            self.version
+        );
+        Damage {
+            is_too_new: true,
+            ..self.refusal(what)
+        }
+    }
+
+    /// An error at the current offset and key, whatever the version.
+    pub(super) fn refusal(&self, what: impl Into<String>) -> Damage {
         Damage {
             offset: self.offset,
             key: self.key.clone(),
             what: what.into(),
+            is_too_new: false,
         }
     }
 
@@ -107,7 +145,7 @@ impl<R: Read> Input<R> {
                 let left = self.unpacked_bytes_left.checked_sub(bytes);
                 let limit = self.string_bytes_max;
                 self.unpacked_bytes_left =
-                    left.ok_or_else(|| self.damage(format!("it unpacks to more than the limit of {limit} bytes")))?;
+                    left.ok_or_else(|| self.refusal(format!("it unpacks to more than the limit of {limit} bytes")))?;
                 let length = self.checked(bytes)?;
                 if bytes.max(packed_bytes) > self.held_bytes_max {
                     return self.skip_string(packed_bytes);
@@ -148,9 +186,8 @@ impl<R: Read> Input<R> {
     }
 
     pub(super) fn record_long_string(&mut self) {
-        let limit = self.held_bytes_max;
         self.excess = Some(format!(
-            "it has a string or an element of more than {limit} bytes; split it at its source"
+            "it has a string or an element of more than {HELD_STRING_BYTES_MAX} bytes; split it at its source"
         ));
     }
 
@@ -158,7 +195,7 @@ impl<R: Read> Input<R> {
     fn checked(&self, length: u64) -> Result<usize, Damage> {
         let limit = self.string_bytes_max;
         if length > limit {
-            return Err(self.damage(format!("a string has {length} bytes, and the limit is {limit}")));
+            return Err(self.refusal(format!("a string has {length} bytes, and the limit is {limit}")));
         }
         Ok(length as usize)
     }
@@ -176,8 +213,8 @@ impl<R: Read> Input<R> {
 
     fn fill(&mut self, bytes: &mut [u8]) -> Result<(), Damage> {
         self.source.read_exact(bytes).map_err(|error| match error.kind() {
-            ErrorKind::UnexpectedEof => self.damage("it ends too early"),
-            _ => self.damage(error.to_string()),
+            ErrorKind::UnexpectedEof => self.refusal("it ends too early"),
+            _ => self.refusal(error.to_string()),
         })?;
         self.digest.update(bytes);
         self.offset += bytes.len() as u64;

@@ -9,7 +9,8 @@ use crate::backup::element::Element;
 use crate::protocol::number;
 use crate::rdb::input::Input;
 use crate::rdb::lists::{Items, Layout};
-use crate::rdb::{Damage, VALKEY_VERSION_MIN, streams};
+use crate::rdb::templates::{self, NAMED_LISTPACK, REFERRING_STRINGS};
+use crate::rdb::{Damage, HELD_STRING_BYTES_MAX, bitmaps, streams};
 
 pub(super) const STRING: u8 = 0;
 pub(super) const LIST: u8 = 1;
@@ -30,6 +31,11 @@ const SET_LISTPACK: u8 = 20;
 const VALKEY_EXPIRING_HASH: u8 = 22;
 pub(super) const EXPIRING_HASH: u8 = 24;
 const EXPIRING_HASH_LISTPACK: u8 = 25;
+const BITMAP: u8 = 33;
+/// Before this version of RDB, the number of `BITMAP` had another meaning.
+const BITMAP_VERSION_MIN: u32 = 16;
+const EXPIRING_SET_LISTPACK: u8 = 34;
+const EXPIRING_SET: u8 = 35;
 /// The encodings of streams, the oldest first.
 pub(super) const STREAMS: [u8; 5] = [15, 19, 21, 26, 27];
 /// A node of a list that holds one long element, and no listpack.
@@ -38,19 +44,16 @@ const PLAIN_NODE: u64 = 1;
 pub(super) type Take<'a, E> = &'a mut dyn FnMut(Element) -> Result<(), E>;
 
 pub(super) fn kind_of(encoding: u8, input: &Input<impl Read>) -> Result<Kind, Damage> {
-    let is_valkey = input.version >= VALKEY_VERSION_MIN;
-    let unknown = || {
-        input.damage(format!(
-            "Torc has no such type as {encoding} of RDB version {}; delete the key at its source, or convert it",
-            input.version
-        ))
-    };
+    let is_valkey = input.is_of_valkey();
+    let unknown = || input.unknown(&format!("the type {encoding}"));
     match encoding {
         VALKEY_EXPIRING_HASH if is_valkey => Ok(Kind::Hash),
         VALKEY_EXPIRING_HASH.. if is_valkey => Err(unknown()),
         STRING => Ok(Kind::String),
+        BITMAP if input.version >= BITMAP_VERSION_MIN => Ok(Kind::String),
+        NAMED_LISTPACK..=REFERRING_STRINGS => Ok(Kind::Hash),
         LIST | LIST_ZIPLIST | LIST_OF_ZIPLISTS | LIST_OF_LISTPACKS => Ok(Kind::List),
-        SET | SET_INTSET | SET_LISTPACK => Ok(Kind::Set),
+        SET | SET_INTSET | SET_LISTPACK | EXPIRING_SET | EXPIRING_SET_LISTPACK => Ok(Kind::Set),
         SCORES_AS_TEXT | SORTED_SET | SORTED_SET_ZIPLIST | SORTED_SET_LISTPACK => Ok(Kind::SortedSet),
         HASH | HASH_ZIPLIST | HASH_LISTPACK | EXPIRING_HASH | EXPIRING_HASH_LISTPACK => Ok(Kind::Hash),
         _ if STREAMS.contains(&encoding) => Ok(Kind::Stream),
@@ -74,6 +77,9 @@ pub(super) fn read<E: From<Damage>>(encoding: u8, input: &mut Input<impl Read>, 
             PLAIN_NODE => take(Element::Item(input.string()?)),
             _ => compact(encoding, input, take),
         }),
+        BITMAP => read_bitmap(input, take),
+        NAMED_LISTPACK..=REFERRING_STRINGS => templates::read_hash(encoding, input, take),
+        EXPIRING_SET | EXPIRING_SET_LISTPACK => read_expiring_set(encoding, input, take),
         EXPIRING_HASH_LISTPACK => {
             input.time()?;
             compact(encoding, input, take)
@@ -83,6 +89,47 @@ pub(super) fn read<E: From<Damage>>(encoding: u8, input: &mut Input<impl Read>, 
             None => compact(encoding, input, take),
         },
     }
+}
+
+fn read_bitmap<E: From<Damage>>(input: &mut Input<impl Read>, take: Take<E>) -> Result<(), E> {
+    let length = input.length()?;
+    let packed = input.string()?;
+    if length > HELD_STRING_BYTES_MAX {
+        input.record_long_string();
+    }
+    if input.excess.is_some() {
+        return Ok(());
+    }
+    let value = bitmaps::unpack(&packed, length as usize).ok_or_else(|| input.damage("a bitmap is damaged"))?;
+    take(Element::String {
+        content_type: Bytes::new(),
+        value: value.into(),
+    })
+}
+
+/// Reads a set whose members may expire. Torc's can't, so it is of use only if none does.
+fn read_expiring_set<E: From<Damage>>(encoding: u8, input: &mut Input<impl Read>, take: Take<E>) -> Result<(), E> {
+    input.time()?;
+    let mut has_expiry = false;
+    if encoding == EXPIRING_SET {
+        for _ in 0..input.length()? {
+            has_expiry |= input.length()? > 0;
+            take(Element::Item(input.string()?))?;
+        }
+    } else {
+        // Members alternate with their expiry, as the names and values of a hash do.
+        compact(HASH_LISTPACK, input, &mut |element| match element {
+            Element::Field { name, value, .. } => {
+                has_expiry |= value != "0";
+                take(Element::Item(name))
+            }
+            other => take(other),
+        })?;
+    }
+    if has_expiry {
+        input.excess = Some("members of this set expire, which Torc's can't; SPERSIST them at its source".into());
+    }
+    Ok(())
 }
 
 /// Reads one element of an encoding that is not compact. In `EXPIRING_HASH`, the expiry of a field is stored as 1 plus
@@ -161,27 +208,4 @@ fn compact<E: From<Damage>>(encoding: u8, input: &mut Input<impl Read>, take: Ta
         take(next(&mut items).ok_or_else(damaged)?)?;
     }
     Ok(())
-}
-
-/// Skips what a module has saved, and returns the name of its type. That needs no module, since each value has a tag.
-pub(super) fn skip_module(input: &mut Input<impl Read>) -> Result<String, Damage> {
-    const LETTERS: &[u8] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
-    let id = input.length()?;
-    skip_module_values(input)?;
-    Ok((1..=9)
-        .map(|place| char::from(LETTERS[(id >> (64 - 6 * place)) as usize % 64]))
-        .collect())
-}
-
-pub(super) fn skip_module_values(input: &mut Input<impl Read>) -> Result<(), Damage> {
-    loop {
-        match input.length()? {
-            0 => return Ok(()),
-            1 | 2 => input.skip_lengths(1)?,
-            3 => drop(input.array::<4>()?),
-            4 => drop(input.array::<8>()?),
-            5 => drop(input.string()?),
-            _ => return Err(input.damage("the data of a module is damaged")),
-        }
-    }
 }

@@ -76,6 +76,7 @@ fn import(memory: &mut Memory, file: &[u8]) -> Result<Vec<String>, Damage> {
                 key,
                 type_name,
             } => foreign.push(format!("{database} {key:?} {type_name}")),
+            Found::Skipped { key, why, .. } => foreign.push(format!("{key:?} {why}")),
             _ => {}
         }
         Ok::<_, Damage>(())
@@ -136,6 +137,77 @@ fn restore_takes_the_payloads_of_redis() {
         );
         tell(&mut memory, "DEL k -> 1");
     }
+}
+
+/// A listpack of short texts, as a string of RDB.
+fn listpack(items: &[&str]) -> Vec<u8> {
+    let item = |text: &&str| [&[0x80 | text.len() as u8], text.as_bytes(), &[text.len() as u8 + 1]].concat();
+    let body = Vec::from_iter(items.iter().flat_map(item));
+    let bytes = body.len() as u8 + 7;
+    [&[bytes, bytes, 0, 0, 0, items.len() as u8, 0], &body[..], b"\xff"].concat()
+}
+
+/// Redis writes no checksum into the payloads of its log.
+#[test]
+fn restore_takes_the_encodings_of_redis_8_12() {
+    let hash = "HMGET k a bb -> [1 2]";
+    let set = "SORT k ALPHA -> [a b]";
+    let bitmap = b"\x21\x02\x1e\x01\0\0\0\0\0\0\0\0\0\0\0\x3a\x30\0\0\x01\0\0\0\0\0\0\0\x10\0\0\0\x01\0";
+    for (body, story) in [
+        (
+            [&b"\x1d\0"[..], &listpack(&["a", "bb"]), &listpack(&["7", "1", "2"])].concat(),
+            hash,
+        ),
+        (b"\x1f\x01\x02\x01a\x02bb\x011\xc0\x02".to_vec(), hash),
+        (bitmap.to_vec(), r"GET k -> @\x00"),
+        ([&b"\x22"[..], &[0; 8], &listpack(&["a", "0", "b", "0"])].concat(), set),
+        ([&b"\x23"[..], &[0; 8], b"\x02\0\x01a\0\x01b"].concat(), set),
+        (b"\xf1\xf3\x01name\x02\x05\0\0\x01v".to_vec(), "GET k -> v"),
+    ] {
+        let mut memory = Memory::new(None);
+        assert_eq!(
+            restore(&mut memory, "k", &[&body[..], b"\x11\0", &[0; 8]].concat()),
+            "OK",
+            "{story}"
+        );
+        tell(&mut memory, story);
+    }
+}
+
+#[test]
+fn a_file_gives_its_compact_hashes_and_names_the_keys_that_torc_has_no_type_for() {
+    let file = [
+        &b"REDIS0017\xf2\x05\x02\x01a\x02bb\xf1\x1e\x01p"[..],
+        &listpack(&["5", "1", "2"]),
+        b"\x1c\x05array\x02\x01\x09\x00\x00\x01x\x04\x01",
+        &[0; 8],
+        b"\x23\x03set",
+        &[0; 8],
+        b"\x02\0\x01a\x01\x01b\x20\x01s\x05\x013\x014\xff",
+    ];
+    let mut memory = Memory::new(None);
+    let skipped = import(&mut memory, &sealed(&file.concat())).unwrap();
+    assert!(matches!(&skipped[..], [array, set] if array.contains("type array") && set.contains("SPERSIST")));
+    tell(&mut memory, "HMGET p a bb; HMGET s a bb; DBSIZE -> [1 2] [3 4] 2");
+    let file = sealed(b"VALKEY081\x17\x01p\x01\x01/\x01\x01f\x01v\x00\x01k\x01v\xff");
+    assert!(import(&mut memory, &file).unwrap()[0].contains("path hash"));
+    tell(&mut memory, "GET k -> v");
+}
+
+#[test]
+fn what_a_later_release_may_have_added_is_not_called_damaged() {
+    let read = |file: &[u8]| import(&mut Memory::new(None), &sealed(file));
+    for file in [
+        &b"REDIS0017\x40\x01k\xff"[..],
+        b"REDIS0017\xf0\xf0\xff",
+        b"VALKEY082\x18\x01k\xff",
+        b"REDIS0018\x10\x01k\x01x\xff",
+    ] {
+        let damage = read(file).unwrap_err();
+        assert!(damage.is_too_new && !damage.what.contains("damage"), "{damage}");
+    }
+    assert!(!read(b"REDIS0017\x10\x01k\x01x\xff").unwrap_err().is_too_new);
+    assert_eq!(read(b"REDIS0018\x00\x01k\x01v\xff"), Ok(Vec::new()));
 }
 
 #[test]
