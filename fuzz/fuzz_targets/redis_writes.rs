@@ -5,6 +5,11 @@
 #[allow(dead_code)]
 #[path = "../../crates/cli/src/load/redis/aof.rs"]
 mod aof;
+#[path = "../../crates/cli/src/load/redis/derivation.rs"]
+mod derivation;
+#[allow(dead_code)]
+#[path = "../../crates/cli/src/load/redis/open_results.rs"]
+mod open_results;
 #[allow(dead_code)]
 #[path = "../../crates/cli/src/load/redis/topology.rs"]
 mod topology;
@@ -27,9 +32,16 @@ fuzz_target!(|data: &[u8]| {
     let mut rest = data;
     let commands = std::iter::from_fn(|| aof::next_command(&mut rest).ok().flatten());
     let spaced = Vec::from_iter(data.split(|byte| *byte == b' ').map(Bytes::copy_from_slice));
-    for effect in commands.map(aof::Logged::effect).chain([translate(spaced)]) {
-        if let Effect::Writes(writes) = effect {
-            assert!(writes.iter().all(|words| torc_redis::find(&words[0]).is_some()));
+    let read = &mut |_: Vec<Bytes>| Some(spaced.clone());
+    for effect in commands.map(aof::Logged::effect).chain([translate(spaced.clone())]) {
+        let writes = match effect {
+            Effect::Writes(writes) => writes,
+            Effect::Derived(words) => derivation::derive(&words, read).unwrap_or_default(),
+            _ => Vec::new(),
+        };
+        for words in writes {
+            assert!(torc_redis::find(&words[0]).is_some());
+            open_results::examine(&words, read);
         }
     }
 });

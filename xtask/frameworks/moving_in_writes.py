@@ -18,17 +18,15 @@ APPLIED = f"""SET s v EX 9999 GET; SET s w IFEQ v; SET s v IFNE x GET; SET s 5 I
     XADD x IDMP p i * f v; XADD x IDMPAUTO p * f w; XCFGSET x IDMP-DURATION 50; XGROUP CREATE x g 0
     XREADGROUP GROUP g ann STREAMS x >; XREADGROUP GROUP g bob CLAIM 0 STREAMS x >; XADD y 1 f v
     XTRIM y MAXLEN ~ 0 LIMIT 100; PFADD p a; PFCOUNT p; PFDEBUG TODENSE p; SET m v EX 9999; MOVE m 2
-    COPY h h DB 2; COPY x x DB 2 REPLACE; COPY s t DB 0"""
+    COPY h h DB 2; COPY x x DB 2 REPLACE; COPY s t DB 0; HPEXPIRE h 9000000 XX LT FIELDS 2 e q
+    GEOADD places 1 1 a 1 1 b 5 5 c; GEOSEARCHSTORE near places BYPOLYGON 3 0 0 3 0 0 3
+    RPUSH ids 7 3 9 1 5 2 8 4; SORT ids BY none:* ALPHA LIMIT 1 3 STORE page"""
 STOPPING = [
     ("redis-8", "ARSET list 0 a"),
     ("redis-8", "VADD vectors VALUES 1 1 a"),
-    ("redis-8", "XNACK x g FAIL IDS 1 1-0"),
     ("redis-8", "SWAPDB 0 1"),
     ("redis-8", f"SET {'k' * 3000} v"),
-    ("valkey", "GEOSEARCHSTORE near places BYPOLYGON 3 0 0 3 0 0 3"),
-    ("valkey", "HPEXPIRE h 5000 XX LT FIELDS 1 f"),
 ]
-BEFORE = "XADD x 1 f v; XGROUP CREATE x g 0; XREADGROUP GROUP g ann STREAMS x >; GEOADD places 1 1 a; HSET h f v"
 
 
 def commands(text):
@@ -100,12 +98,10 @@ def applied(name):
 
 
 def stops(name, line):
-    with server(name, *AT_ONCE) as (url, _):
-        Plain(url).pipeline([*commands(BEFORE), ["HPEXPIREAT", "h", LATER_MS, "FIELDS", 1, "f"]])
-        with following(url) as loader:
-            assert not isinstance(Plain(url)(*line.split()), Error), line
-            loader.ends(1)
-            assert "can't be applied" in loader.said(), loader.said()
+    with server(name, *AT_ONCE) as (url, _), following(url) as loader:
+        assert not isinstance(Plain(url)(*line.split()), Error), line
+        loader.ends(1)
+        assert "can't be applied" in loader.said(), loader.said()
     flush()
 
 

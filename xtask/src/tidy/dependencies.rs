@@ -42,6 +42,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "torc-dynamodb",
             "torc-etcd",
             "torc-core",
+            "torc-scripts",
             "torc-frontends",
             "torc-bench",
             "torc-backup",

@@ -5,13 +5,14 @@ use std::io::{self, BufRead, BufReader, Cursor, ErrorKind, Read};
 use std::path::{Path, PathBuf};
 
 use torc_redis::rdb::{self, Found};
+use twox_hash::XxHash3_64;
 
 use super::aof::{self, MANIFEST_BYTES_MAX, Manifest};
 use super::replay::{KEEP_GOING, Replay, name_of};
 use super::report::Report;
 use super::target::Target;
-use super::translation::Effect;
-use super::{RedisArgs, snapshot};
+use super::translation::{Effect, translate};
+use super::{RedisArgs, compression, snapshot};
 use crate::failure::Failure;
 use crate::input::rereadable::Rereadable;
 use crate::input::{gzip, unreadable};
@@ -21,6 +22,8 @@ use crate::terminal::progress::ProgressMeter;
 const TRAILING_BYTES_MAX: u64 = 1 << 20;
 /// How many databases are noted. Far fewer are enough to refuse a load that does not choose one.
 const DATABASES_NOTED_MAX: usize = 1_024;
+/// How many imports of slots are noted. A cluster runs at most one for each slot.
+const IMPORTS_NOTED_MAX: usize = 1 << 14;
 /// The length of RDB's magic number.
 const MAGIC_BYTES: u64 = 9;
 /// The note in a snapshot with which the single append-only file of Redis 6 begins.
@@ -37,13 +40,30 @@ pub enum Saved {
 pub struct Contents {
     pub databases: BTreeSet<u64>,
     pub keys: u64,
-    pub writes: u64,
+    /// Writes follow the keys, or stand between them.
+    pub has_writes: bool,
+    /// Hashes of the names of the imports of slots that have begun and not ended.
+    imports: BTreeSet<u64>,
 }
 
 impl Contents {
     fn note(&mut self, database: u64) {
         if self.databases.len() < DATABASES_NOTED_MAX {
             self.databases.insert(database);
+        }
+    }
+
+    /// Notes what a command does in the selected `database`.
+    fn note_write(&mut self, database: u64, effect: &Effect, args: &RedisArgs) {
+        self.has_writes = true;
+        match effect {
+            Effect::Writes(_) | Effect::Derived(_) if args.wants(database) => self.note(database),
+            Effect::Transfer(transfer) if args.wants(transfer.database) => self.note(transfer.database),
+            Effect::Import { name, is_over: true } => _ = self.imports.remove(&XxHash3_64::oneshot(name)),
+            Effect::Import { name, .. } if self.imports.len() < IMPORTS_NOTED_MAX => {
+                self.imports.insert(XxHash3_64::oneshot(name));
+            }
+            _ => {}
         }
     }
 }
@@ -129,7 +149,7 @@ impl Saved {
     /// True if a file that begins with these bytes is one of Redis's.
     pub fn is_start(start: &[u8]) -> bool {
         let commands: [&[u8]; 3] = [b"*2\r\n$6\r\nSELECT\r\n", b"*3\r\n$8\r\nFUNCTION\r\n", b"#TS:"];
-        rdb::is_file(start) || commands.iter().any(|first| start.starts_with(first))
+        is_snapshot(start) || commands.iter().any(|first| start.starts_with(first))
     }
 
     /// A single file, of which `is_start` holds. Commands alone don't show whether they are all, so the name decides.
@@ -141,7 +161,7 @@ impl Saved {
             "this is only a part of Redis's append-only log; name its folder"
         } else if name == "appendonly.aof" || memchr::memmem::find(start, PREAMBLE).is_some() {
             return Ok(Self::AppendOnly(vec![file]));
-        } else if rdb::is_file(start) {
+        } else if is_snapshot(start) {
             return Ok(Self::Snapshot(file));
         } else {
             "this may be only a part of Redis's append-only log; name its folder or, if it is the whole log of Redis \
@@ -154,7 +174,13 @@ impl Saved {
     pub fn check(&self, args: &RedisArgs) -> Result<Contents, Failure> {
         let mut contents = Contents::default();
         let mut progress = ProgressMeter::new("checked", None);
+        let mut written = Contents::default();
         let mut count = |found: Found| {
+            if let Found::Write { database, words } = found {
+                // What Torc can't apply of these is refused when its turn comes.
+                written.note_write(database, &translate(words), args);
+                return Ok(());
+            }
             if let Found::Key { database, piece, .. } = found
                 && args.wants(database)
             {
@@ -163,10 +189,10 @@ impl Saved {
             }
             Ok::<_, rdb::Damage>(())
         };
-        let mut written = Contents::default();
+        let mut logged = Contents::default();
         let checked = match self {
             Self::Snapshot(file) => {
-                let mut content = BufReader::new(file.content());
+                let (_, mut content) = open(file)?;
                 let read = rdb::read_file(&mut content, 0, &mut count);
                 // The checksum of gzip follows that of the RDB file, which may have none. Damage that it finds is the
                 // first cause.
@@ -181,18 +207,25 @@ impl Saved {
                     let read = rdb::read_base(&mut content, 0, &mut count);
                     read.map_err(|damage| file.explain(snapshot::damaged(&file.name, &damage)))?;
                 }
-                check_commands(file, &mut content, args, &mut written)
+                check_commands(file, &mut content, args, &mut logged)
             }),
         };
         contents.keys = progress.finish(true);
-        contents.writes = written.writes;
-        contents.databases.append(&mut written.databases);
-        checked.map(|()| contents)
+        contents.has_writes = written.has_writes || logged.has_writes;
+        contents.databases.extend(written.databases.union(&logged.databases));
+        checked?;
+        if !logged.imports.is_empty() {
+            let why = "the append-only log ends while slots migrate to its server, so it has only some of their keys; \
+                       copy it again after the migration";
+            return Err(Failure::local("unreadable", why));
+        }
+        Ok(contents)
     }
 
     /// Loads what `check` has accepted. `keys` is how many it has counted.
     pub fn load(&self, keys: u64, target: &mut Target, report: &mut Report) -> Result<(), Failure> {
-        let mut progress = ProgressMeter::new("loaded", Some(keys));
+        let verb = if target.rehearsal.is_some() { "tried" } else { "loaded" };
+        let mut progress = ProgressMeter::new(verb, Some(keys));
         let files = match self {
             Self::Snapshot(file) => std::slice::from_ref(file),
             Self::AppendOnly(files) => files,
@@ -214,13 +247,20 @@ impl Saved {
             replay.flush()
         });
         progress.finish(true);
-        loaded
+        loaded.and_then(|()| replay.finish())
     }
 }
 
+fn is_snapshot(start: &[u8]) -> bool {
+    rdb::is_file(start) || compression::is_start(start)
+}
+
 /// Whether a file begins with a snapshot, and its content.
-fn open(file: &Rereadable) -> Result<(bool, impl BufRead), Failure> {
-    let mut content = file.content();
+pub fn open(file: &Rereadable) -> Result<(bool, impl BufRead), Failure> {
+    let mut content = compression::unpacked(file.content()).map_err(|error| match error.kind() {
+        ErrorKind::Unsupported => Failure::local("unsupported", format!("{}: {error}", file.name)),
+        _ => damaged(file, &error.to_string()),
+    })?;
     let mut start = Vec::new();
     let read = content.by_ref().take(MAGIC_BYTES).read_to_end(&mut start);
     read.map_err(|error| damaged(file, &error.to_string()))?;
@@ -240,18 +280,10 @@ fn check_commands(
 ) -> Result<(), Failure> {
     let mut database = 0;
     each_command(file, content, &mut |effect| {
+        contents.note_write(database, &effect, args);
         let lacking = match effect {
             Effect::Select(number) => {
                 database = number;
-                None
-            }
-            Effect::Writes(commands) if args.wants(database) => {
-                contents.note(database);
-                contents.writes += commands.len() as u64;
-                None
-            }
-            Effect::Transfer(transfer) if args.wants(transfer.database) => {
-                contents.note(transfer.database);
                 None
             }
             Effect::Swap(pair) if pair.into_iter().any(|database| args.wants(database)) => Some("SWAPDB".into()),

@@ -1,5 +1,6 @@
 //! `--follow`: reads the writes of each server after its snapshot, and says when it is safe to switch clients to Torc.
 
+use std::collections::VecDeque;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -7,13 +8,13 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
 use tokio::signal::unix::{SignalKind, signal};
-use torc_redis::number;
+use torc_txn::slots::slot_of;
 
 use super::connection::command;
 use super::replay::Replay;
 use super::report::Report;
 use super::servers::{Servers, slots_move};
-use super::source::{Replica, failure};
+use super::source::{KeyState, Replica, failure};
 use super::translation::{Effect, is};
 use super::{aof, libraries};
 use crate::failure::{FAILED, Failure};
@@ -26,14 +27,19 @@ const SAY_EVERY: Duration = Duration::from_secs(5);
 const QUIET_AFTER: Duration = Duration::from_secs(2);
 /// How many commands are read from one server before the next has its turn, except within a transaction.
 const TURN_COMMANDS: usize = 2_000;
+/// How many doubtful keys, and how many bytes of them, are fetched before the stream has to catch up with them.
+const FETCHED_KEYS_MAX: usize = 1_000;
+const FETCHED_BYTES: usize = 32 << 20;
 
 /// The stream of one server.
 pub struct Shard {
     replica: Replica,
     /// The database that the stream has selected.
     database: u64,
-    /// The server's replication offset at the last check.
+    /// The server's replication offset at the last check or fetch.
     goal: u64,
+    /// The states of doubtful keys, in the order of their offsets. Each waits until the stream has reached its own.
+    fetched: VecDeque<KeyState>,
 }
 
 /// How the copy stands, from the worst to the best.
@@ -54,11 +60,19 @@ impl Shard {
             replica,
             database,
             goal: 0,
+            fetched: VecDeque::new(),
         }
     }
 
     fn lag_bytes(&self) -> u64 {
         self.goal.saturating_sub(self.replica.offset())
+    }
+
+    fn settle_due(&mut self, replay: &mut Replay) -> Result<(), Failure> {
+        while let Some(state) = self.fetched.pop_front_if(|state| state.offset <= self.replica.offset()) {
+            replay.settle(state)?;
+        }
+        Ok(())
     }
 }
 
@@ -118,15 +132,47 @@ fn take_turn(
     for count in 1.. {
         let logged = aof::read_command(&mut shard.replica.stream).map_err(lost)?;
         take(servers, index, logged, replay)?;
+        shard.settle_due(replay)?;
         let is_enough = replay.is_full() || count >= TURN_COMMANDS;
         if !replay.is_in_transaction && (is_enough || !shard.replica.stream.wait(Duration::ZERO).map_err(lost)?) {
             break;
         }
     }
+    fetch_doubtful(servers, index, shard, replay)?;
     replay.flush()?;
     shard.database = replay.database;
     shard.replica.acknowledge();
     Ok(true)
+}
+
+/// Asks a server for its doubtful keys, until none is left or some wait for the stream. So a shard that has doubtful
+/// keys always lags.
+fn fetch_doubtful(servers: &mut Servers, index: usize, shard: &mut Shard, replay: &mut Replay) -> Result<(), Failure> {
+    while shard.fetched.is_empty() {
+        let slots = servers.slots(index);
+        let is_own = |key: &[u8]| slots.is_none_or(|slots| slots.iter().any(|range| range.contains(&slot_of(key))));
+        let own = replay.doubts.keys().filter(|(_, key)| is_own(key));
+        let keys = Vec::from_iter(own.take(FETCHED_KEYS_MAX).cloned());
+        if keys.is_empty() {
+            break;
+        }
+        let mut bytes = 0;
+        for (database, key) in keys {
+            match servers.all[index].key_state(database, &key)? {
+                Ok(state) => {
+                    bytes += state.payload.as_ref().map_or(0, |payload| payload.len());
+                    shard.goal = shard.goal.max(state.offset);
+                    shard.fetched.push_back(state);
+                }
+                Err(why) => replay.give_up(database, &key, &format!("allow the loader to DUMP the key ({why})"))?,
+            }
+            if bytes >= FETCHED_BYTES {
+                break;
+            }
+        }
+        shard.settle_due(replay)?;
+    }
+    Ok(())
 }
 
 /// What a shard of a cluster does to its whole server must spare what the other shards hold.
@@ -140,15 +186,15 @@ fn take(servers: &mut Servers, index: usize, logged: aof::Logged, replay: &mut R
     if is_about_slots || has(0, "restore-asking") || has(0, "trimslots") {
         return Err(slots_move(&servers.all[index].name));
     }
-    if let [_, _, slot, ..] = &words[..]
-        && has(0, "cluster")
-        && has(1, "flushslot")
-        && let Some(slot) = number::cursor(slot).and_then(|slot| u16::try_from(slot).ok())
-    {
-        return replay.empty_slots(&Effect::FlushAll, std::slice::from_ref(&(slot..=slot)));
-    }
     match logged.effect() {
         flush @ (Effect::FlushDatabase | Effect::FlushAll) if servers.is_sharded() => replay.empty_slots(&flush, slots),
+        Effect::FlushSlots(flushed) => {
+            let pairs = flushed
+                .iter()
+                .flat_map(|range| slots.iter().map(move |own| (range, own)));
+            let common = pairs.map(|(range, own)| *range.start().max(own.start())..=*range.end().min(own.end()));
+            replay.take(Effect::FlushSlots(common.filter(|range| !range.is_empty()).collect()))
+        }
         Effect::Libraries(words) if libraries::may_remove(&words) => {
             replay.take(Effect::Libraries(words))?;
             for source in &mut servers.all {

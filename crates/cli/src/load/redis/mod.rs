@@ -3,10 +3,15 @@
 
 mod aof;
 mod claims;
+mod compression;
 mod connection;
+mod derivation;
+mod doubts;
 mod files;
 mod follow;
 mod libraries;
+mod open_results;
+mod rehearsal;
 mod replay;
 mod report;
 mod servers;
@@ -18,7 +23,6 @@ mod topology;
 mod translation;
 
 use clap::Args;
-use serde_json::json;
 
 use super::tls::{self, TlsArgs};
 use super::{LoadArgs, before_anything};
@@ -28,6 +32,7 @@ use crate::terminal::progress::ProgressMeter;
 use claims::Claims;
 pub(super) use files::{Saved, manifest_at};
 use follow::Shard;
+use rehearsal::{KEPT_BYTES_MAX, Rehearsal};
 use replay::Replay;
 use report::Report;
 use servers::Servers;
@@ -88,23 +93,19 @@ pub(super) fn load_saved(
     let contents = saved.check(&args.redis).map_err(before_anything)?;
     let mut target = Target::new(&args.redis, bucket, session)?;
     target.check(contents.databases.clone()).map_err(before_anything)?;
-    target.follows = matches!(saved, Saved::AppendOnly(_));
+    target.follows = matches!(saved, Saved::AppendOnly(_)) || contents.has_writes;
     if target.follows {
         target.check_empty(&contents.databases).map_err(before_anything)?;
     }
-    if args.check {
-        return say_checked(contents.keys, contents.writes, None, session);
-    }
+    target.rehearsal = args.check.then(|| Rehearsal::new(target.follows));
     let mut report = Report::new(session);
     let loaded = saved.load(contents.keys, &mut target, &mut report);
-    let released = target.release();
     let advice = if target.follows {
         INCOMPLETE
     } else {
         "it does no harm to load the file again"
     };
-    loaded.map_err(|failure| failure.with_advice(advice)).and(released)?;
-    report.finish(session)
+    conclude(loaded, advice, &mut target, report, session)
 }
 
 pub(super) fn load_from_server(args: &LoadArgs, bucket: Option<String>, session: &mut Session) -> Result<(), Failure> {
@@ -118,16 +119,14 @@ pub(super) fn load_from_server(args: &LoadArgs, bucket: Option<String>, session:
         .map_err(before_anything)?;
     let first_database = counts.keys().next().copied().or(args.redis.database).unwrap_or(0);
     let keys = counts.into_values().fold(0, u64::saturating_add);
-    if args.check {
-        return say_checked(keys, 0, servers.note, session);
-    }
+    target.rehearsal = args.check.then(|| Rehearsal::new(false));
     let replicas = servers.replicate().map_err(before_anything)?;
     if args.redis.follow && servers.is_sharded() {
         let claims = Claims::new(first_database, target.marker.clone(), servers.primaries());
         target.claim(claims).map_err(before_anything)?;
     }
     let mut report = Report::new(session);
-    let mut progress = ProgressMeter::new("loaded", Some(keys));
+    let mut progress = ProgressMeter::new(if args.check { "checked" } else { "loaded" }, Some(keys));
     if let Some(note) = servers.note.take() {
         report.note(note);
     }
@@ -137,11 +136,7 @@ pub(super) fn load_from_server(args: &LoadArgs, bucket: Option<String>, session:
         true => follow::run(&mut servers, shards, Replay::new(&mut target, &mut report)),
         false => Ok(()),
     });
-    let released = target.release();
-    loaded
-        .map_err(|failure| failure.with_advice(INCOMPLETE))
-        .and(released)?;
-    report.finish(session)
+    conclude(loaded, INCOMPLETE, &mut target, report, session)
 }
 
 /// Loads each server's snapshot. If writes are to follow, returns their streams.
@@ -165,17 +160,25 @@ fn load_snapshots(
     Ok(shards)
 }
 
-fn say_checked(keys: u64, writes: u64, note: Option<String>, session: &Session) -> Result<(), Failure> {
-    let mut summary = json!({ "records": keys });
-    let mut what = format!("{keys} records");
-    if writes > 0 {
-        summary["commands"] = writes.into();
-        what += &format!(" and {writes} writes");
+/// Ends a load or a check. `advice` is for a load that has failed midway.
+fn conclude(
+    loaded: Result<(), Failure>,
+    advice: &str,
+    target: &mut Target,
+    mut report: Report,
+    session: &Session,
+) -> Result<(), Failure> {
+    let Some(rehearsal) = &target.rehearsal else {
+        let released = target.release();
+        loaded.map_err(|failure| failure.with_advice(advice)).and(released)?;
+        return report.finish(false, session);
+    };
+    loaded.map_err(before_anything)?;
+    if rehearsal.has_forgotten {
+        report.note(format!(
+            "the keys take more than the {KEPT_BYTES_MAX} bytes that a check holds, so it has tried the later writes \
+             without them"
+        ));
     }
-    if let Some(note) = note {
-        summary["notes"] = json!([note]);
-        Report::new(session).note(note);
-    }
-    session.tell(&summary, &format!("{what} can be loaded; nothing was written"));
-    Ok(())
+    report.finish(true, session)
 }

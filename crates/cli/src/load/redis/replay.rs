@@ -2,25 +2,28 @@
 //!
 //! Each batch is one transaction, which also writes the batch's number into a marker key and watches that key. So a
 //! batch whose outcome is unknown is sent again, and runs once. A write that can't be applied ends the load, unless
-//! `--keep-going` is given.
+//! `--keep-going` is given. A key that may differ from the source's is fetched from there, or else left out.
 
 use std::io;
 use std::ops::RangeInclusive;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Instant;
 
 use bytes::Bytes;
 use torc_host::escaping::one_line;
-use torc_redis::{Reply, wire};
+use torc_redis::{Reply, number, wire};
 use torc_txn::limits::{HELD_BYTES_MAX, ITEM_BYTES};
 use torc_txn::slots::slot_of;
 
-use super::aof;
-use super::claims;
 use super::connection::{Command, Connection, ask, command, error_in, is_temporary};
-use super::libraries;
+use super::doubts::{Cause, Doubts};
 use super::report::Report;
+use super::snapshot::now_ms;
+use super::source::KeyState;
 use super::target::Target;
-use super::translation::{Effect, Transfer, is};
+use super::translation::{Effect, Read, Transfer, is};
+use super::{aof, claims, derivation, libraries, open_results};
 use crate::failure::Failure;
 
 pub const KEEP_GOING: &str = "--keep-going leaves such writes out";
@@ -33,6 +36,21 @@ const MARKER_SECONDS: &str = "3600";
 const SCAN_KEYS: &str = "1000";
 /// How much of a write's first two words an error shows.
 const NAME_BYTES_MAX: usize = 128;
+/// How many doubtful keys are remembered.
+const DOUBTS_MAX: usize = 1 << 18;
+const LACKS_KEY: &str = "the bucket lacks its key";
+/// How the errors begin with which a write says that its key is not as it was at the source.
+const MISMATCHES: [&str; 6] = [
+    "ERR no such key",
+    "ERR index out of range",
+    "WRONGTYPE",
+    "ERR The XGROUP subcommand requires",
+    "NOGROUP",
+    LACKS_KEY,
+];
+
+/// Numbers the batches of all replays, since they share the marker key.
+static BATCHES: AtomicU64 = AtomicU64::new(0);
 
 pub struct Replay<'a> {
     pub target: &'a mut Target,
@@ -42,9 +60,9 @@ pub struct Replay<'a> {
     pub is_in_transaction: bool,
     /// When the last write came. Deletions don't count, since a server sends one for each expiry.
     pub written_at: Instant,
+    pub doubts: Doubts,
     batch: Vec<Command>,
     bytes: usize,
-    batches: u64,
 }
 
 /// A write's name in messages: the command and its key, without values.
@@ -62,9 +80,9 @@ impl<'a> Replay<'a> {
             database: 0,
             is_in_transaction: false,
             written_at: Instant::now(),
+            doubts: Doubts::default(),
             batch: Vec::new(),
             bytes: 0,
-            batches: 0,
         }
     }
 
@@ -76,6 +94,8 @@ impl<'a> Replay<'a> {
             Effect::EndTransaction => self.is_in_transaction = false,
             Effect::Select(database) => self.turn_to(database)?,
             Effect::Writes(commands) if is_wanted => self.push_all(commands)?,
+            Effect::Derived(words) if is_wanted => self.push_derived(&words)?,
+            Effect::FlushSlots(slots) => self.empty_slots(&Effect::FlushAll, &slots)?,
             // Torc's own FLUSHALL may empty databases that are no part of this load.
             Effect::FlushDatabase | Effect::FlushAll => {
                 let databases = self.emptied_by(&effect)?;
@@ -98,7 +118,8 @@ impl<'a> Replay<'a> {
             }
             Effect::Unknown(words) if is_wanted => self.refuse(&words, "Torc has no such command")?,
             Effect::TooLarge(words) if is_wanted => self.refuse(&words, &aof::too_large())?,
-            Effect::Nothing | Effect::TooLarge(_) | Effect::Writes(_) | Effect::Swap(_) | Effect::Unknown(_) => {}
+            Effect::Nothing | Effect::Import { .. } => {}
+            Effect::TooLarge(_) | Effect::Writes(_) | Effect::Derived(_) | Effect::Swap(_) | Effect::Unknown(_) => {}
         }
         Ok(())
     }
@@ -172,11 +193,12 @@ impl<'a> Replay<'a> {
                 let dump = self.target.ask(self.database, &command([&"DUMP", &key]))?;
                 let expiry = self.target.ask(self.database, &command([&"PEXPIRETIME", &key]))?;
                 let (Reply::Bulk(payload), Reply::Integer(ms)) = (&dump, expiry) else {
-                    return self.refuse(&name, &error_in(&dump).unwrap_or("the bucket lacks its key".into()));
+                    return self.refuse(&name, &error_in(&dump).unwrap_or(LACKS_KEY.into()));
                 };
                 let ms = ms.max(0).to_string();
                 let restore = command([&"RESTORE", &new_key, &ms, payload, &"ABSTTL", &"REPLACE"]);
                 self.push_to(vec![database], &restore)?;
+                self.doubts.set(database, &new_key, self.doubts.of(self.database, &key));
             }
         }
         if is_move && self.target.wants(self.database) {
@@ -206,7 +228,25 @@ impl<'a> Replay<'a> {
     /// Queues commands. A transaction of the source is divided only where no node could hold it.
     fn push_all(&mut self, commands: Vec<Command>) -> Result<(), Failure> {
         for words in commands {
-            self.push(words);
+            match self.reading(|read| open_results::examine(&words, read))?.0 {
+                None => self.push(words),
+                Some(_) if self.doubts.count() >= DOUBTS_MAX => {
+                    self.refuse(
+                        &words,
+                        &format!("its result is open, like that of {DOUBTS_MAX} keys before"),
+                    )?;
+                }
+                Some(open) => {
+                    let name = name_of(&words);
+                    let cause = format!("the write \"{}\" can't be repeated: {}", name.escape_ascii(), open.why);
+                    self.push(if open.is_unknown {
+                        command([&"DEL", &open.key])
+                    } else {
+                        words
+                    });
+                    self.doubts.set(self.database, &open.key, Some(Cause::from(cause)));
+                }
+            }
             if self.bytes > HELD_BYTES_MAX {
                 self.flush()?;
             }
@@ -214,7 +254,76 @@ impl<'a> Replay<'a> {
         Ok(())
     }
 
+    fn push_derived(&mut self, words: &Command) -> Result<(), Failure> {
+        let (commands, error) = self.reading(|read| derivation::derive(words, read))?;
+        let Some(commands) = commands else {
+            return self.refuse(words, error.as_deref().unwrap_or("it is malformed"));
+        };
+        self.push_all(commands)?;
+        // What a move takes from a doubtful key is doubtful too, though it is written as plain values.
+        self.doubts.share(self.database, &words[1..3]);
+        Ok(())
+    }
+
+    /// Lets `work` read the selected database, with all earlier writes applied. Also returns the error with which a
+    /// read was refused.
+    fn reading<T>(&mut self, work: impl FnOnce(Read) -> T) -> Result<(T, Option<String>), Failure> {
+        let mut error = Ok(None);
+        let done = work(&mut |query| {
+            let reply = self.flush().and_then(|()| self.target.ask(self.database, &query));
+            let mut texts = Vec::new();
+            error = reply.map(|reply| {
+                let error = error_in(&reply);
+                flatten(reply, &mut texts);
+                error
+            });
+            matches!(error, Ok(None)).then_some(texts)
+        });
+        Ok((done, error?))
+    }
+
+    /// Gives a doubtful key what the source had in it at this point of its stream.
+    pub fn settle(&mut self, state: KeyState) -> Result<(), Failure> {
+        let KeyState { database, key, .. } = state;
+        if self.doubts.of(database, &key).is_none() {
+            return Ok(());
+        }
+        let Some(payload) = state.payload else {
+            return self.push_to(vec![database], &command([&"DEL", &key]));
+        };
+        let restore = command([
+            &"RESTORE",
+            &key,
+            &state.expires_ms.to_string(),
+            &payload,
+            &"ABSTTL",
+            &"REPLACE",
+        ]);
+        self.push_to(vec![database], &restore)
+    }
+
+    /// Deletes a doubtful key, and counts it as left out unless it has expired anyway.
+    pub fn give_up(&mut self, database: u64, key: &Bytes, advice: &str) -> Result<(), Failure> {
+        self.flush()?;
+        let expiry = self.target.ask(database, &command([&"PEXPIRETIME", key]))?;
+        let has_expired = matches!(expiry, Reply::Integer(ms @ 0..) if ms as u64 <= now_ms());
+        if !has_expired && let Some(cause) = self.doubts.of(database, key) {
+            self.report.leave_out(key, &format!("{cause}; {advice}"));
+        }
+        self.push_to(vec![database], &command([&"DEL", key]))
+    }
+
+    /// Applies the last writes of a file. Nobody can be asked about the keys that are still doubtful.
+    pub fn finish(&mut self) -> Result<(), Failure> {
+        for (database, key) in Vec::from_iter(self.doubts.keys().cloned()) {
+            let advice = "let the server write its keys anew (BGREWRITEAOF or BGSAVE), and load those files";
+            self.give_up(database, &key, advice)?;
+        }
+        self.flush()
+    }
+
     fn push(&mut self, words: Command) {
+        self.doubts.on_write(self.database, &words);
         if !["del", "unlink", "hdel"].iter().any(|name| is(&words[0], name)) {
             self.written_at = Instant::now();
         }
@@ -236,11 +345,13 @@ impl<'a> Replay<'a> {
     /// Runs a batch as one transaction. If that is refused as a whole, as for its size, its halves are applied in turn.
     fn apply(&mut self, mut batch: Vec<Command>) -> Result<(), Failure> {
         while !batch.is_empty() {
-            self.batches += 1;
             let marker = self.target.marker.clone();
-            let number = self.batches.to_string();
+            let number = BATCHES.fetch_add(1, Relaxed).to_string();
             let run = |connection: &mut Connection| run_once(connection, &batch, &marker, &number);
-            let (queued, outcome) = self.target.with_retries(self.database, run)?;
+            let (queued, outcome) = match self.target.rehearse_writes(self.database, &batch)? {
+                Some(replies) => (Vec::new(), Reply::Array(replies)),
+                None => self.target.with_retries(self.database, run)?,
+            };
             let errors = match outcome {
                 Reply::Array(replies) => {
                     self.report.commands += self.without_refused(batch, &replies)?.len() as u64;
@@ -276,6 +387,12 @@ impl<'a> Replay<'a> {
 
     /// Ends the load because of a write that can't be applied or, with `--keep-going`, counts it as left out.
     fn refuse(&mut self, words: &Command, error: &str) -> Result<(), Failure> {
+        // A doubtful key is fetched or left out later, and a check that has forgotten a key can't judge the write.
+        let has_forgotten = (self.target.rehearsal.as_ref()).is_some_and(|rehearsal| rehearsal.has_forgotten);
+        let may_differ = has_forgotten || self.doubts.concern(self.database, words);
+        if may_differ && MISMATCHES.iter().any(|start| error.starts_with(start)) {
+            return Ok(());
+        }
         // The error for an unknown command repeats its arguments.
         let name = name_of(words);
         let why = error.split(", with args").next().unwrap_or(error);
@@ -289,6 +406,18 @@ impl<'a> Replay<'a> {
         }
         self.report.leave_out(&name, why);
         Ok(())
+    }
+}
+
+/// Adds the strings and numbers of a reply to `texts`, as RESP2 has them.
+fn flatten(reply: Reply, texts: &mut Vec<Bytes>) {
+    match reply {
+        Reply::Array(items) => items.into_iter().for_each(|item| flatten(item, texts)),
+        Reply::Pairs(pairs) => (pairs.into_iter().flat_map(<[Reply; 2]>::from)).for_each(|item| flatten(item, texts)),
+        Reply::Bulk(text) => texts.push(text),
+        Reply::Integer(number) => texts.push(number.to_string().into()),
+        Reply::Double(score) => texts.push(number::double_text(score).into()),
+        _ => texts.push(Bytes::new()),
     }
 }
 

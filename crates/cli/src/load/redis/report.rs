@@ -71,7 +71,7 @@ impl Report {
     }
 
     /// Prints the counts. It is a failure if anything was left out.
-    pub fn finish(self, session: &Session) -> Result<(), Failure> {
+    pub fn finish(self, is_check: bool, session: &Session) -> Result<(), Failure> {
         let reasons = self.left_out.iter();
         let reasons = reasons.map(|(why, (count, names))| json!({"why": why, "count": count, "names": names}));
         let mut summary = json!({
@@ -87,13 +87,19 @@ impl Report {
             (self.kept, "keys that the bucket had already, and that stay as they are"),
             (self.commands, "writes applied after the snapshot"),
         ];
-        let mut lines = vec![format!("keys loaded: {}", self.keys)];
-        lines.extend(
-            counts
-                .iter()
-                .filter(|(count, _)| *count > 0)
-                .map(|(count, what)| format!("{what}: {count}")),
-        );
+        let mut lines = Vec::new();
+        if is_check {
+            let writes = (self.commands > 0).then(|| format!(" and {} writes", self.commands));
+            let writes = writes.unwrap_or_default();
+            lines.push(format!(
+                "{} records{writes} can be loaded; nothing was written",
+                self.keys
+            ));
+        } else {
+            lines.push(format!("keys loaded: {}", self.keys));
+            let counts = counts.iter().filter(|(count, _)| *count > 0);
+            lines.extend(counts.map(|(count, what)| format!("{what}: {count}")));
+        }
         lines.extend(
             self.left_out
                 .iter()
@@ -106,6 +112,10 @@ impl Report {
         });
         match self.left_out() {
             0 => Ok(()),
+            count if is_check => Err(Failure::local(
+                "left_out",
+                format!("a load would leave out {count} keys or writes"),
+            )),
             count => Err(Failure::local(
                 "left_out",
                 format!("{count} keys or writes were left out; all others are loaded"),

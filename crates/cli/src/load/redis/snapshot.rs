@@ -9,10 +9,12 @@ use torc_redis::rdb::{self, Damage, Found};
 use torc_redis::{Piece, Reply};
 use torc_txn::slots::slot_of;
 
-use super::connection::{Command, error_in, is_temporary};
+use super::connection::{Command, Connection, error_in, is_temporary};
 use super::libraries;
+use super::replay::Replay;
 use super::report::Report;
 use super::target::Target;
+use super::translation::translate;
 use crate::failure::Failure;
 use crate::input::slot_order::SlotOrder;
 use crate::terminal::progress::ProgressMeter;
@@ -56,7 +58,8 @@ impl From<Damage> for Stop {
 }
 
 pub fn damaged(name: &str, damage: &Damage) -> Failure {
-    Failure::local("damaged", format!("{name} can't be read {damage}"))
+    let error = if damage.is_too_new { "unsupported" } else { "damaged" };
+    Failure::local(error, format!("{name} can't be read {damage}"))
 }
 
 /// Loads a snapshot. Returns the database that is selected at the start of the writes that follow it.
@@ -99,7 +102,8 @@ pub fn load(
                     "the module of the type {type_name} has settings, which stay behind"
                 ));
             }
-            Found::TooLarge { database, key, why } => loading.leave_out(database, &key, &why),
+            Found::Write { database, words } => loading.write(database, words).map_err(Stop::Failed)?,
+            Found::Skipped { database, key, why } => loading.leave_out(database, &key, &why),
             Found::FirstDatabase(database) => first_database = database,
         }
         Ok(())
@@ -111,7 +115,7 @@ pub fn load(
     }
 }
 
-fn now_ms() -> u64 {
+pub fn now_ms() -> u64 {
     SystemTime::now()
         .duration_since(UNIX_EPOCH)
         .unwrap_or_default()
@@ -147,6 +151,15 @@ impl Loading<'_> {
             self.send(next)?;
         }
         Ok(())
+    }
+
+    /// Applies a write that stands between the keys.
+    fn write(&mut self, database: u64, words: Command) -> Result<(), Failure> {
+        self.drain()?;
+        let mut replay = Replay::new(self.target, self.report);
+        replay.turn_to(database)?;
+        replay.take(translate(words))?;
+        replay.finish()
     }
 
     /// Counts what the reader has skipped, unless the node has refused an earlier piece of it.
@@ -199,14 +212,18 @@ impl Loading<'_> {
         self.batch.sort_by_cached_key(|(command, _)| slot_of(&command[1]));
         let (batch, are_last): (Vec<_>, Vec<_>) = self.batch.drain(..).unzip();
         let mut attempts = 0;
-        let replies = self.target.with_retries(self.database, |connection| {
+        let send = |connection: &mut Connection| {
             attempts += 1;
             let replies = connection.ask_all(&batch)?;
             match replies.iter().filter_map(error_in).find(|error| is_temporary(error)) {
                 Some(error) => Err(std::io::Error::other(error)),
                 None => Ok(replies),
             }
-        })?;
+        };
+        let replies = match self.target.rehearse_writes(self.database, &batch)? {
+            Some(replies) => replies,
+            None => self.target.with_retries(self.database, send)?,
+        };
         self.bytes = 0;
         for ((command, is_last), reply) in batch.iter().zip(are_last).zip(replies) {
             self.count(&command[1], is_last, reply, attempts > 1)?;

@@ -16,6 +16,7 @@ use torc_host::escaping::one_line;
 use torc_redis::{Reply, wire};
 
 use super::connection::{Command, Connection, SILENCE_MAX, command, error_in};
+use super::snapshot::now_ms;
 use super::spool::{self, spool};
 use super::topology::{Primary, Topology};
 use super::{RedisArgs, tls};
@@ -49,6 +50,17 @@ pub struct Position {
     pub offset: u64,
     /// It is a replica, and has no link to its primary.
     pub is_cut_off: bool,
+}
+
+/// What a key held at one point of a server's stream.
+pub struct KeyState {
+    pub offset: u64,
+    pub database: u64,
+    pub key: Bytes,
+    /// Its DUMP, if it existed.
+    pub payload: Option<Bytes>,
+    /// In milliseconds since 1970; 0 for never.
+    pub expires_ms: u64,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -119,6 +131,13 @@ fn accepted(reply: Reply) -> io::Result<Reply> {
     error_in(&reply).map_or(Ok(reply), |error| {
         Err(io::Error::other(format!("it says: {}", one_line(error))))
     })
+}
+
+fn offset_in(info: &str) -> Option<u64> {
+    info.lines()
+        .find_map(|line| line.strip_prefix("master_repl_offset:"))?
+        .parse()
+        .ok()
 }
 
 impl Source {
@@ -201,10 +220,71 @@ impl Source {
         if field("master_replid:").is_some_and(|id| id != replica.id) {
             return Err(self.strange("it has restarted or failed over, so its writes can't be followed further"));
         }
-        let offset = field("master_repl_offset:").and_then(|offset| offset.parse().ok());
         Ok(Position {
-            offset: offset.ok_or_else(|| self.strange("its INFO has no master_repl_offset"))?,
+            offset: offset_in(&info).ok_or_else(|| self.strange("its INFO has no master_repl_offset"))?,
             is_cut_off: field("master_link_status:").is_some_and(|status| status != "up"),
+        })
+    }
+
+    /// Reads a key and the server's offset in one transaction. The inner error is the server's refusal.
+    pub fn key_state(&mut self, database: u64, key: &Bytes) -> Result<Result<KeyState, String>, Failure> {
+        match self.key_state_by("PEXPIRETIME", 0, database, key)? {
+            // Redis 6 tells only the time that is left.
+            Err(_) => self.key_state_by("PTTL", now_ms(), database, key),
+            state => Ok(state),
+        }
+    }
+
+    /// The command `expiry` gives the key's expiry as the time after `since_ms`.
+    fn key_state_by(
+        &mut self,
+        expiry: &str,
+        since_ms: u64,
+        database: u64,
+        key: &Bytes,
+    ) -> Result<Result<KeyState, String>, Failure> {
+        let questions = [
+            // A replica in a cluster serves reads only after this, and any other server refuses it.
+            command([&"READONLY"]),
+            command([&"SELECT", &database.to_string()]),
+            command([&"MULTI"]),
+            command([&"INFO", &"replication"]),
+            command([&"DUMP", key]),
+            command([&expiry, key]),
+            command([&"EXEC"]),
+        ];
+        let replies = self.ask_all(&questions).map_err(|error| failure(&self.name, &error))?;
+        // Database 0 is the only one of a server that refuses SELECT.
+        let refusal = replies[if database == 0 { 2 } else { 1 }..].iter().find_map(error_in);
+        if refusal.is_none()
+            && let Some(Reply::Array(answers)) = replies.last()
+            && let [
+                Reply::Bulk(info),
+                dump @ (Reply::Bulk(_) | Reply::Nil),
+                Reply::Integer(ms),
+            ] = &answers[..]
+            && let Some(offset) = offset_in(&String::from_utf8_lossy(info))
+        {
+            return Ok(Ok(KeyState {
+                offset,
+                database,
+                key: key.clone(),
+                payload: if let Reply::Bulk(payload) = dump {
+                    Some(payload.clone())
+                } else {
+                    None
+                },
+                expires_ms: u64::try_from(*ms).map_or(0, |ms| since_ms + ms),
+            }));
+        }
+        Ok(Err(refusal.unwrap_or("its reply is malformed".into())))
+    }
+
+    fn ask_all(&mut self, questions: &[Command]) -> io::Result<Vec<Reply>> {
+        // The server may have closed a connection that was idle during the snapshot.
+        self.connection.ask_all(questions).or_else(|_| {
+            self.connection = self.origin.connect()?;
+            self.connection.ask_all(questions)
         })
     }
 
@@ -213,11 +293,9 @@ impl Source {
     }
 
     fn text(&mut self, question: &Command) -> Result<Bytes, Failure> {
-        // The server may have closed a connection that was idle during the snapshot.
-        let answer = self.connection.ask(question).or_else(|_| {
-            self.connection = self.origin.connect()?;
-            self.connection.ask(question)
-        });
+        let answer = self
+            .ask_all(std::slice::from_ref(question))
+            .map(|mut replies| replies.remove(0));
         match answer.and_then(accepted).map_err(|error| failure(&self.name, &error))? {
             Reply::Bulk(text) => Ok(text),
             _ => Ok(Bytes::new()),

@@ -10,12 +10,13 @@ use torc_core::base::limits::DATABASES_MAX;
 use torc_host::config::{HTTP_PORT, RESP_PORT};
 use torc_host::files::secrets;
 use torc_host::http_client::{Credentials, Endpoint};
-use torc_redis::Reply;
+use torc_redis::{Reply, number};
 
 use super::RedisArgs;
 use super::claims::Claims;
 use super::connection::{Command, Connection, ask, command, error_in};
 use super::libraries::Libraries;
+use super::rehearsal::Rehearsal;
 use crate::client::wrong_port;
 use crate::failure::Failure;
 use crate::session::Session;
@@ -36,6 +37,8 @@ pub struct Target {
     /// How many databases the source has, at most as many as Torc.
     pub database_count: u64,
     pub libraries: Libraries,
+    /// Set for `--check`. It takes all writes, and the reads of `ask`, in the cluster's place.
+    pub rehearsal: Option<Rehearsal>,
     endpoints: Vec<Endpoint>,
     credentials: Credentials,
     /// The bucket that the user named, which takes a single database. With `None`, each database goes into Torc's
@@ -95,6 +98,7 @@ impl Target {
             keeps_going: args.keep_going,
             database_count: DATABASES_MAX.into(),
             libraries: Libraries::default(),
+            rehearsal: None,
             endpoints,
             credentials: session.nodes.credentials().clone(),
             bucket,
@@ -199,8 +203,44 @@ impl Target {
 
     /// Runs a command that writes no key, and may be repeated.
     pub fn ask(&mut self, database: u64, command: &Command) -> Result<Reply, Failure> {
+        if let Some(rehearsal) = self.rehearsal_of(database)? {
+            return Ok(rehearsal.run(database, command));
+        }
         self.keep_holding()?;
         self.attempts(database, |connection| ask(connection, command))
+    }
+
+    /// Runs writes in the rehearsal, if there is one.
+    pub fn rehearse_writes(&mut self, database: u64, batch: &[Command]) -> Result<Option<Vec<Reply>>, Failure> {
+        self.begin(database)?;
+        let rehearsal = self.rehearsal_of(database)?;
+        Ok(rehearsal.map(|rehearsal| batch.iter().map(|words| rehearsal.run(database, words)).collect()))
+    }
+
+    /// The rehearsal, with a bucket like the database's. Fails if the user may not load into the real one.
+    fn rehearsal_of(&mut self, database: u64) -> Result<Option<&mut Rehearsal>, Failure> {
+        if self.rehearsal.as_ref().is_none_or(|rehearsal| rehearsal.has(database)) {
+            return Ok(self.rehearsal.as_mut());
+        }
+        let mut ask_node = |words: Command| self.attempts(database, |connection| ask(connection, &words));
+        // An empty piece is always refused, but for a missing grant first.
+        let trial = ask_node(command([&"TORC.IMPORT", &"", &""]))?;
+        if let Some(error) = error_in(&trial).filter(|error| error.starts_with("NOPERM")) {
+            return Err(Failure::local("refused", error));
+        }
+        let setting = ask_node(command([&"CONFIG", &"GET", &"proto-max-bulk-len"]))?;
+        if let Reply::Array(pair) = &setting
+            && let [_, Reply::Bulk(digits)] = &pair[..]
+            && let Some(value_bytes_max) = number::cursor(digits).and_then(|bytes| bytes.try_into().ok())
+            && let Some(rehearsal) = &mut self.rehearsal
+        {
+            rehearsal.add(database, value_bytes_max);
+            return Ok(Some(rehearsal));
+        }
+        Err(Failure::local(
+            "bad_answer",
+            "the node does not tell its limit on values",
+        ))
     }
 
     /// Runs `work` in a database's bucket. It is retried after errors, so it must be idempotent.
@@ -209,15 +249,17 @@ impl Target {
         database: u64,
         work: impl FnMut(&mut Connection) -> io::Result<T>,
     ) -> Result<T, Failure> {
+        assert!(self.rehearsal.is_none(), "a check writes nothing to the cluster");
         self.keep_holding()?;
-        if !self.used.contains(&database) {
-            self.begin(database)?;
-        }
+        self.begin(database)?;
         self.attempts(database, work)
     }
 
     /// Prepares a database's bucket for its first write: checks it, and holds its expiry if writes follow.
-    fn begin(&mut self, database: u64) -> Result<(), Failure> {
+    pub fn begin(&mut self, database: u64) -> Result<(), Failure> {
+        if self.used.contains(&database) {
+            return Ok(());
+        }
         let all = match self.bucket {
             Some(_) => self.used.iter().copied().chain([database]).collect(),
             None => [database].into(),
@@ -244,7 +286,7 @@ impl Target {
     /// Renews the claims and the hold on expiry, if that is due.
     pub fn keep_holding(&mut self) -> Result<(), Failure> {
         let since = self.held_at.elapsed();
-        if !self.follows || since < RENEW_AFTER {
+        if !self.follows || self.rehearsal.is_some() || since < RENEW_AFTER {
             return Ok(());
         }
         if since >= HOLD && !self.used.is_empty() {
@@ -292,6 +334,9 @@ impl Target {
     }
 
     fn hold(&mut self, database: u64, time: Duration) -> Result<(), Failure> {
+        if self.rehearsal.is_some() {
+            return Ok(());
+        }
         let hold = command([&"TORC.HOLDEXPIRY", &time.as_millis().to_string()]);
         let reply = self.attempts(database, |connection| ask(connection, &hold))?;
         error_in(&reply).map_or(Ok(()), |error| {

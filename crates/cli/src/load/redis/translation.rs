@@ -1,10 +1,15 @@
 //! What a command in a replication stream or an append-only file means for the copy. A server writes such a command
 //! only after it has had an effect, and in forms that it would refuse from a client.
 
+use std::ops::RangeInclusive;
+
 use bytes::Bytes;
 use torc_redis::number;
 
-type Command = Vec<Bytes>;
+pub type Command = Vec<Bytes>;
+/// Runs a read on the copy as it stands before a write. Returns all strings and numbers of the reply in their order,
+/// with an empty string for nil, or `None` if the read has failed.
+pub type Read<'a> = &'a mut dyn FnMut(Command) -> Option<Vec<Bytes>>;
 
 #[derive(Debug, PartialEq)]
 pub enum Effect {
@@ -15,8 +20,17 @@ pub enum Effect {
     EndTransaction,
     /// Commands that Torc has, for the selected database.
     Writes(Vec<Command>),
+    /// A write that Torc lacks, and whose effect depends on what its keys hold.
+    Derived(Command),
     FlushDatabase,
     FlushAll,
+    /// A shard of a cluster deletes the keys of these slots, as after it has given them away.
+    FlushSlots(Vec<RangeInclusive<u16>>),
+    /// A shard of Valkey begins or ends the import of this name. In between it hides the keys that arrive.
+    Import {
+        name: Bytes,
+        is_over: bool,
+    },
     /// A change of the libraries of functions. It may run twice, as each shard of a cluster sends it.
     Libraries(Command),
     /// A change of the cache of scripts, which only Redis 6 sends.
@@ -50,6 +64,13 @@ pub fn translate(words: Command) -> Effect {
         b"ping" | b"replconf" | b"publish" | b"spublish" => Some(Effect::Nothing),
         // These change only a HyperLogLog's encoding, or how a stream recognises a repeated XADD.
         b"pfcount" | b"pfdebug" | b"xcfgset" | b"xidmprecord" => Some(Effect::Nothing),
+        // These keep a key from eviction, and compress a bitmap, which is a string in Torc.
+        b"bless" | b"bitconvert" => Some(Effect::Nothing),
+        b"bitroarop" => one([&["BITOP".into()], &words[1..]].concat()),
+        b"lmovem" | b"zmove" | b"zmovemember" | b"xnack" => return Effect::Derived(words),
+        b"trimslots" => words.get(3..).and_then(flush_of_ranges),
+        b"sflush" => flush_of_ranges(&words[1..]),
+        b"cluster" => cluster_write(&words[1..]),
         b"select" => database(1).map(Effect::Select),
         b"multi" => Some(Effect::BeginTransaction),
         b"exec" => Some(Effect::EndTransaction),
@@ -66,7 +87,7 @@ pub fn translate(words: Command) -> Effect {
         b"msetex" => sets_of(&words).map(Effect::Writes),
         b"xadd" | b"xtrim" => stream_write(&words),
         b"hsetex" => options_first(&words, 2).and_then(one),
-        b"hpexpireat" => options_first(&words, 1).map(without_needless_xx).and_then(one),
+        b"hpexpireat" => options_first(&words, 1).map(field_expiry),
         _ if torc_redis::find(&name).is_some() => return Effect::Writes(vec![words]),
         _ => None,
     };
@@ -80,6 +101,35 @@ fn transfer(key: &Bytes, new_key: &Bytes, database: u64, is_move: bool) -> Effec
         database,
         is_move,
     })
+}
+
+/// Pairs of a first and a last slot, and perhaps SYNC or ASYNC.
+fn flush_of_ranges(words: &[Bytes]) -> Option<Effect> {
+    let ranges = words
+        .as_chunks()
+        .0
+        .iter()
+        .map(|[first, last]| Some(slot(first)?..=slot(last)?));
+    ranges.collect::<Option<_>>().map(Effect::FlushSlots)
+}
+
+fn slot(word: &[u8]) -> Option<u16> {
+    number::cursor(word)?.try_into().ok()
+}
+
+/// What follows CLUSTER. The keys that a migration moves come as ordinary writes.
+fn cluster_write(words: &[Bytes]) -> Option<Effect> {
+    match words {
+        [action, number, ..] if is(action, "flushslot") => slot(number).map(|at| Effect::FlushSlots(vec![at..=at])),
+        [action, step, rest @ ..] if is(action, "syncslots") && (is(step, "establish") || is(step, "finish")) => {
+            Some(Effect::Import {
+                name: rest.iter().skip_while(|word| !is(word, "name")).nth(1)?.clone(),
+                is_over: is(step, "finish"),
+            })
+        }
+        [action, ..] if is(action, "syncslots") || is(action, "setslot") => Some(Effect::Nothing),
+        _ => None,
+    }
 }
 
 /// A FUNCTION command that replaces a library instead of failing because it exists.
@@ -148,14 +198,16 @@ fn options_first(words: &[Bytes], width: usize) -> Option<Command> {
     Some([&words[..at], options, fields].concat())
 }
 
-/// Valkey takes XX beside GT, which implies it.
-fn without_needless_xx(mut words: Command) -> Command {
-    if let [_, _, _, first, second, ..] = &words[..]
-        && ((is(first, "xx") && is(second, "gt")) || (is(first, "gt") && is(second, "xx")))
-    {
+/// HPEXPIREAT with its options first. Valkey takes XX beside GT, which implies it, and beside LT.
+fn field_expiry(mut words: Command) -> Effect {
+    let conditions = words.get(3..5).unwrap_or_default();
+    let has = |name: &str| conditions.iter().any(|word| is(word, name));
+    if has("xx") && has("lt") {
+        return Effect::Derived(words);
+    } else if has("xx") && has("gt") {
         words.splice(3..5, ["GT".into()]);
     }
-    words
+    Effect::Writes(vec![words])
 }
 
 #[cfg(test)]
@@ -180,6 +232,7 @@ mod tests {
             ("HSETEX fields FIELDS 1 f v PXAT 7", "HSETEX fields PXAT 7 FIELDS 1 f v"),
             ("HPEXPIREAT h 7 FIELDS 1 f GT", "HPEXPIREAT h 7 GT FIELDS 1 f"),
             ("HPEXPIREAT h 7 XX GT FIELDS 1 f", "HPEXPIREAT h 7 GT FIELDS 1 f"),
+            ("BITROAROP OR a b c", "BITOP OR a b c"),
             ("COPY db db REPLACE", "COPY db db REPLACE"),
         ] {
             let applied = applied.split("; ").map(words).collect();
@@ -194,6 +247,8 @@ mod tests {
             "JSON.SET k $ 1",
             "MSETEX 9 a 1",
             "MOVE k",
+            "TRIMSLOTS RANGES 1 0 65536",
+            "CLUSTER RESET",
             "SELECT x",
             "XTRIM s MAXLEN ~ 1",
             "HSETEX",
