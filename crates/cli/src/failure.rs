@@ -68,6 +68,20 @@ impl Failure {
         }
     }
 
+    /// The failure that the HTTP API has for the cause of a Redis error. The outcome is unknown, since other commands
+    /// of the same pipeline may have run.
+    pub fn of_redis(reply: &str) -> Self {
+        let error = match reply.split(' ').next() {
+            Some("BUSY" | "TRYAGAIN") => "busy",
+            Some("NOREPLICAS") => "not_enough_replicas",
+            Some("UNKNOWN") => "deadline",
+            Some("NOPERM") => "forbidden",
+            Some("DISKFULL") => "disk_full",
+            _ => "bad_request",
+        };
+        Self::told(json!({"error": error, "message": reply, "outcome": "unknown"}))
+    }
+
     /// True if a retry may succeed in a moment.
     pub fn is_temporary(&self) -> bool {
         const TEMPORARY: [&str; 4] = ["busy", "not_enough_replicas", "unavailable", "deadline"];

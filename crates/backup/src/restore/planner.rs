@@ -109,6 +109,23 @@ impl Backups<'_> {
                 ));
                 continue;
             }
+            if request.bucket.is_none() && request.until_ms.is_some() && saved.content.group().is_none() {
+                // The live bucket has the writes between the backup and the moment, which nothing could bring back.
+                let stays =
+                    manifest.path.starts_with(&folder_of(cluster)) && cluster.bucket_named(&saved.name).is_some();
+                let fate = if stays {
+                    "stays as it is"
+                } else {
+                    "comes back as of the backup"
+                };
+                (planned.notes).push(format!(
+                    "Bucket '{}' is available, and has no change feed: it {fate}.",
+                    saved.name
+                ));
+                if stays {
+                    continue;
+                }
+            }
             if manifest.partial.contains(&saved.name) {
                 planned.notes.push(format!(
                     "Bucket '{}' was read in one data centre alone, and may lack the writes of the others.",

@@ -19,7 +19,8 @@ const LINE_EVERY: Duration = Duration::from_secs(5);
 /// How long the node may fail to answer about the job. It is long enough for a restart.
 const SILENCE_MAX: Duration = Duration::from_secs(60);
 
-pub(super) fn to_end(session: &mut Session, number: u64, notes: &[String]) -> Result<(), Failure> {
+/// Shows a job's progress, and returns the job once it is done.
+pub(super) fn wait_for(session: &mut Session, number: u64) -> Result<BackupJob, Failure> {
     let bar = (std::io::stderr().is_terminal() && !session.json).then(ProgressBar::new_spinner);
     let mut line_at = Instant::now() + LINE_EVERY;
     let ended = loop {
@@ -55,6 +56,12 @@ pub(super) fn to_end(session: &mut Session, number: u64, notes: &[String]) -> Re
         failure.error["job"] = json!(job);
         return Err(failure);
     }
+    Ok(job)
+}
+
+/// [`wait_for`], and then prints the job with these notes.
+pub(super) fn to_end(session: &mut Session, number: u64, notes: &[String]) -> Result<(), Failure> {
+    let job = wait_for(session, number)?;
     let partial = note_on_partial(&job, session);
     let notes = [notes, partial.as_slice()].concat();
     session.tell(&with_notes(json!(job), &notes), &words(&job));

@@ -1,6 +1,7 @@
 //! `torc backup`: begins, follows, lists and verifies backups. The nodes do the work.
 
 mod following;
+mod keys;
 mod local;
 pub mod restore;
 
@@ -135,11 +136,7 @@ impl Pace {
         request: &impl Serialize,
         notes: &[String],
     ) -> Result<(), Failure> {
-        let body = Bytes::from(json!(request).to_string());
-        let answer = json_in(
-            &session.call(Intent::Change, Method::POST, target, &[], body, &[202])?,
-            target,
-        )?;
+        let answer = begin(session, target, request)?;
         let job: BackupJob = typed(&answer)?;
         if self.no_wait {
             let words = format!(
@@ -151,6 +148,13 @@ impl Pace {
         }
         following::to_end(session, job.number, notes)
     }
+}
+
+/// Begins a job, and returns it.
+fn begin(session: &mut Session, target: &str, request: &impl Serialize) -> Result<Value, Failure> {
+    let body = Bytes::from(json!(request).to_string());
+    let answer = session.call(Intent::Change, Method::POST, target, &[], body, &[202])?;
+    json_in(&answer, target)
 }
 
 fn status(session: &mut Session, waits: bool) -> Result<(), Failure> {

@@ -1,25 +1,35 @@
 //! `torc restore`: shows what a restore would do, asks, and follows it.
 
+use std::ffi::OsString;
+use std::os::unix::ffi::OsStringExt;
+
 use clap::{ArgGroup, Args};
 use http::Method;
 use indicatif::HumanBytes;
 use serde_json::json;
 use torc_core::access::TABLE_PREFIX;
 use torc_core::base::limits::REPLICAS_MAX;
-use torc_frontends::http::api::{PlacementView, Restore, RestorePlan};
+use torc_frontends::http::api::{BackupJob, PlacementView, Restore, RestorePlan};
 use torc_host::escaping::one_line;
 
-use super::Pace;
+use super::keys::{Choice, KeyCopy};
+use super::{Pace, begin, following};
 use crate::failure::{Failure, Intent};
 use crate::flags::consent::Consent;
 use crate::flags::values::placement;
 use crate::session::{Session, typed};
 use crate::terminal::{note, print_line};
 
+const RESTORE: &str = "/v1/restore";
+
 /// `torc restore`.
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("what").required(true).multiple(true).args(["bucket", "all", "users"])))]
 #[command(group(ArgGroup::new("data").args(["bucket", "all"])))]
+#[command(group(
+    ArgGroup::new("chosen").multiple(true).args(["key", "prefix"]).requires("bucket")
+        .conflicts_with_all(["all", "new_name", "users", "no_wait"])
+))]
 pub struct RestoreArgs {
     /// The backup's ID, or `latest` for this cluster's last good one
     id: String,
@@ -29,10 +39,17 @@ pub struct RestoreArgs {
     /// All buckets and tables, and which Redis database is which; users need --users
     #[arg(long)]
     all: bool,
+    /// Bring only this key back, as a new write to the live bucket; may be repeated
+    #[arg(long)]
+    key: Vec<OsString>,
+    /// The same for all keys that begin so
+    #[arg(long)]
+    prefix: Vec<OsString>,
     /// Give the bucket or table another name, beside the one that is there
     #[arg(long = "as", value_name = "NAME", conflicts_with = "all", requires = "data")]
     new_name: Option<String>,
-    /// Drop the buckets and tables that have the names, with all later writes, once the backup is loaded
+    /// Drop the buckets and tables that have the names, with all later writes, once the backup is loaded. With --key
+    /// or --prefix, replace only those keys
     #[arg(long, requires = "data")]
     replace: bool,
     /// Consistent buckets and tables come back as of this moment, such as 2026-12-24T09:30:00Z
@@ -70,12 +87,22 @@ pub fn run(args: RestoreArgs, session: &mut Session) -> Result<(), Failure> {
         placement: args.placement,
         bytes_per_second: args.pace.bytes_per_second(),
     };
+    let choice = Choice {
+        keys: args.key.into_iter().map(OsString::into_vec).collect(),
+        prefixes: args.prefix.into_iter().map(OsString::into_vec).collect(),
+    };
+    let live = (request.bucket.as_ref()).filter(|_| !choice.keys.is_empty() || !choice.prefixes.is_empty());
+    let key_copy = (live.map(|live| KeyCopy::new(live, choice, args.replace, session))).transpose()?;
+    if let Some(key_copy) = &key_copy {
+        request.new_name = Some(key_copy.temporary.clone());
+        request.replace = false;
+    }
     let plan: RestorePlan =
         typed(&session.send(Intent::Read, Method::POST, "/v1/restore/plan", &[], &json!(request))?)?;
     if !session.json {
-        describe(&plan, &request)
-            .iter()
-            .for_each(|line| print_line(&one_line(line)));
+        let mut lines = describe(&plan, &request);
+        lines.extend(key_copy.as_ref().map(KeyCopy::describe));
+        lines.iter().for_each(|line| print_line(&one_line(line)));
     }
     args.consent.ask("Restore?", session.json)?;
     let notes = notes(&plan, &request);
@@ -84,7 +111,12 @@ pub fn run(args: RestoreArgs, session: &mut Session) -> Result<(), Failure> {
     if request.backup == "latest" && request.until.is_none() {
         request.backup = plan.backup;
     }
-    args.pace.run(session, "/v1/restore", &request, &notes)?;
+    if let Some(key_copy) = key_copy {
+        let job: BackupJob = typed(&begin(session, RESTORE, &request)?)?;
+        let restored = following::wait_for(session, job.number).map(drop);
+        return key_copy.finish(restored, &notes, session);
+    }
+    args.pace.run(session, RESTORE, &request, &notes)?;
     if request.all && !session.json {
         note("Once it is done, run `torc backup now`: this cluster's last backup is from before the restore.");
     }

@@ -52,7 +52,7 @@ pub fn write(rows: &mut Vec<Row>, bucket: &Bucket, session: &mut Session) -> Res
     let failure = errors
         .iter()
         .zip(&*rows)
-        .find_map(|(error, row)| Some(at_row(failure(error.as_ref()?), row)));
+        .find_map(|(error, row)| Some(at_row(Failure::of_redis(error.as_ref()?), row)));
     let mut errors = errors.iter();
     rows.retain(|_| errors.next().is_none_or(Option::is_some));
     failure.map_or(Ok(()), Err)
@@ -158,18 +158,4 @@ fn first_error(connection: &mut impl BufRead, replies: usize) -> io::Result<Opti
         }
     }
     Ok(error)
-}
-
-/// Turns a Redis error into the failure that the HTTP API has for the same cause. The outcome is unknown, since the
-/// row's DEL may be done whatever became of its HSET.
-fn failure(reply: &str) -> Failure {
-    let error = match reply.split(' ').next() {
-        Some("BUSY") => "busy",
-        Some("NOREPLICAS") => "not_enough_replicas",
-        Some("UNKNOWN") => "deadline",
-        Some("NOPERM") => "forbidden",
-        Some("DISKFULL") => "disk_full",
-        _ => "bad_request",
-    };
-    Failure::told(json!({"error": error, "message": reply, "outcome": "unknown"}))
 }

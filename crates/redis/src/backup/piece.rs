@@ -129,6 +129,11 @@ impl Piece {
         }
     }
 
+    /// The source text, if this is a library of functions.
+    pub fn library_text(&self) -> Option<&Bytes> {
+        self.words.first().filter(|_| self.kind.is_none())
+    }
+
     /// Encodes the piece as `TORC.IMPORT` takes it.
     pub fn encode(&self) -> Bytes {
         let flags = u8::from(self.is_last) * IS_LAST + u8::from(self.has_changed) * HAS_CHANGED;

@@ -9,6 +9,6 @@ use crate::execution::spec::{NONE, Need, ONE, Spec, spec};
 #[rustfmt::skip]
 pub(crate) const SPECS: &[Spec] = &[
     spec!("torc.export", -2, READ | NO_SCRIPT, NONE, "torc", export::export, "Serves GET /v1/records"),
-    spec!("torc.import", 3, WRITE | GROWS | NO_SCRIPT, ONE, "torc", import::import, "Serves PUT /v1/records")
+    spec!("torc.import", -3, WRITE | GROWS | NO_SCRIPT, ONE, "torc", import::import, "Serves PUT /v1/records")
         .needing(Need::Manage),
 ];

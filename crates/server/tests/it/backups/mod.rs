@@ -6,6 +6,7 @@ mod contents;
 mod faults;
 mod files;
 mod folders;
+mod keys;
 mod latest;
 mod lost_files;
 mod mock;

@@ -1,0 +1,114 @@
+//! A copy of chosen keys from one bucket into another: what it is to do, what it has done, and its requests.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
+use http::Method;
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+use torc_frontends::http::percent_decode;
+
+use crate::failure::{Failure, Intent};
+use crate::session::{Session, typed};
+
+#[derive(Clone)]
+pub struct KeyCopy {
+    /// The bucket into which the backup is restored.
+    pub temporary: String,
+    pub live: String,
+    pub choice: Choice,
+    pub replaces: bool,
+}
+
+/// `--key` and `--prefix`.
+#[derive(Clone)]
+pub struct Choice {
+    pub keys: BTreeSet<Vec<u8>>,
+    pub prefixes: Vec<Vec<u8>>,
+}
+
+/// What has become of the backup's keys. Each sort key counts as a key.
+#[derive(Default)]
+pub struct Counts {
+    pub restored: u64,
+    /// Those that the live bucket has, without `--replace`.
+    pub kept: u64,
+    /// The keys of `--key` that the backup has, and whether anything of each is restored.
+    pub named: BTreeMap<Vec<u8>, bool>,
+}
+
+#[derive(Deserialize)]
+struct Page<T> {
+    items: Vec<T>,
+    next: Option<String>,
+}
+
+impl Choice {
+    pub fn has(&self, key: &[u8]) -> bool {
+        self.keys.contains(key) || self.prefixes.iter().any(|prefix| key.starts_with(prefix))
+    }
+}
+
+impl Counts {
+    pub fn add(&mut self, choice: &Choice, key: &[u8], is_restored: bool) {
+        self.restored += u64::from(is_restored);
+        self.kept += u64::from(!is_restored);
+        if choice.keys.contains(key) {
+            *self.named.entry(key.to_vec()).or_default() |= is_restored;
+        }
+    }
+}
+
+/// Reads a listing, whose `path` has a query.
+pub fn each_page<T: DeserializeOwned>(
+    path: &str,
+    session: &mut Session,
+    mut take: impl FnMut(Vec<T>, &mut Session) -> Result<(), Failure>,
+) -> Result<(), Failure> {
+    let mut start = String::new();
+    loop {
+        let target = format!("{path}&consistency=strong{start}");
+        let page: Page<T> = session.with_retries(|session| session.read(&target))?;
+        take(page.items, session)?;
+        let Some(next) = page.next else { return Ok(()) };
+        start = format!("&start={next}");
+    }
+}
+
+/// Runs Redis commands that may be repeated, and returns their replies, of which none is an error.
+pub fn run(bucket: &str, commands: &[Value], session: &mut Session) -> Result<Vec<Value>, Failure> {
+    let path = format!("/v1/redis/{bucket}");
+    let body = json!({ "commands": commands });
+    session.with_retries(|session| {
+        let answer = session.send(Intent::Write, Method::POST, &path, &[], &body)?;
+        let replies: Vec<Value> = typed(&answer["replies"])?;
+        let within_exec = replies.iter().filter_map(Value::as_array).flatten();
+        match replies
+            .iter()
+            .chain(within_exec)
+            .find_map(|reply| reply["error"].as_str())
+        {
+            Some(error) => Err(Failure::of_redis(error)),
+            None if replies.len() == commands.len() => Ok(replies),
+            None => Err(malformed()),
+        }
+    })
+}
+
+/// Any bytes as a word of a Redis command.
+pub fn word(bytes: &[u8]) -> Value {
+    json!({ "base64": STANDARD.encode(bytes) })
+}
+
+/// A key or sort key of a listing.
+pub fn decoded(name: &str) -> Result<Bytes, Failure> {
+    percent_decode(name).map_err(|_| malformed())
+}
+
+pub fn malformed() -> Failure {
+    let why = "the node's answer has an unknown form; use the torc of its release";
+    Failure::local("bad_answer", why)
+}
