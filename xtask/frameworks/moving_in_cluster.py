@@ -90,8 +90,7 @@ def copies_shard_by_shard(nodes):
     same(Plain(URLS[1])("DBSIZE"), nodes[0]("DBSIZE") + nodes[2]("DBSIZE"))
     flush()
     with contextlib.ExitStack() as stack:
-        # Only the first finds the bucket empty, and so may apply a FLUSHALL.
-        # It follows the replica of the first primary.
+        # The first follows the replica of the first primary.
         loaders = [stack.enter_context(following(nodes[3].url, "--one-shard"))]
         is_refused(nodes[0], "--one-shard")
         is_refused(nodes[1])

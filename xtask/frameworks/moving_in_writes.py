@@ -122,7 +122,7 @@ def spares_what_was_there():
     own = "#!lua name=own\nredis.register_function('own', function() return 1 end)"
     torc = Plain(URLS[0])
     same(torc.pipeline([["SET", "own", 1], ["FUNCTION", "LOAD", own]]), [b"OK", b"own"])
-    with server("redis-8", *AT_ONCE) as (url, _), following(url) as loader:
+    with server("redis-8", *AT_ONCE) as (url, _), following(url, "--merge") as loader:
         old = Plain(url)
         old("FUNCTION", "LOAD", LIBRARY)
         old.pipeline([["FUNCTION", "RESTORE", old("FUNCTION", "DUMP"), "FLUSH"], ["SET", "copied", 1], ["FLUSHALL"]])

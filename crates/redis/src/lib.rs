@@ -24,6 +24,7 @@ pub mod rdb;
 #[cfg(test)]
 mod tests;
 
+pub use backup::fingerprint::{Fingerprint, Fingerprinter};
 pub use backup::piece::Piece;
 pub use commands::scripts::eval::{script_name, script_source};
 pub use commands::table::{commands, find, reads_no_value, wait_of};

@@ -216,7 +216,8 @@ pub fn run(args: &LoadArgs, session: &mut Session) -> Result<(), Failure> {
     let is_of_etcd = matches!(input, Some(Opened::Etcd(_))) || args.redis.from.as_deref().is_some_and(etcd::is_named);
     match input {
         Some(Opened::Rows(_)) if args.redis.is_given() => Err(misused(
-            "--database, --redis-addr and --keep-going are for data from Redis, and the file is no RDB file",
+            "--database, --redis-addr, --keep-going, --replace and --merge are for data from Redis, and the file is no \
+             RDB file",
         )),
         Some(Opened::Rows(input)) => load_rows(&bucket.ok_or_else(needs_bucket)?, &input, session),
         _ if is_of_etcd && (args.shapes_rows() || args.redis.is_given() || args.redis.needs_server()) => Err(misused(

@@ -4,5 +4,6 @@
 
 pub(crate) mod building;
 pub(crate) mod element;
+pub(crate) mod fingerprint;
 pub(crate) mod piece;
 pub(crate) mod reading;

@@ -45,6 +45,8 @@ pub enum Found {
     ModuleData { type_name: String },
     /// The database that is selected at the start of the replication stream which follows this file.
     FirstDatabase(u64),
+    /// The file is that of a shard of a cluster. This comes for each slot that has keys.
+    Slot,
     /// A key that was skipped, or without a `database` a library. Pieces of it may have come, but no last one, and they
     /// may lack elements. `key` is empty if it is too long itself.
     TooLarge {
@@ -120,13 +122,20 @@ fn read<E: From<Damage>>(
                     let why = "it is the start of an append-only file, and lacks the later writes; name its folder";
                     return Err(input.damage(why).into());
                 }
+                if name == "slot-info" {
+                    visit(Found::Slot)?;
+                }
                 if let Some(first) = number::cursor(&value)
                     && name == "repl-stream-db"
                 {
                     visit(Found::FirstDatabase(first))?;
                 }
             }
-            opcode @ (KEY_METADATA | SLOT_SIZES | IDLE_TIME | FREQUENCY | SIZES) => skip(opcode, input)?,
+            SLOT_SIZES => {
+                input.skip_lengths(3)?;
+                visit(Found::Slot)?;
+            }
+            opcode @ (KEY_METADATA | IDLE_TIME | FREQUENCY | SIZES) => skip(opcode, input)?,
             values::MODULE => {
                 let key = input.string()?;
                 let type_name = values::skip_module(input)?;
@@ -190,7 +199,6 @@ fn skip(opcode: u8, input: &mut Input<impl Read>) -> Result<(), Damage> {
             input.array::<4>()?;
             values::skip_module_values(input)
         }),
-        SLOT_SIZES => input.skip_lengths(3),
         SIZES => input.skip_lengths(2),
         IDLE_TIME => input.skip_lengths(1),
         _ => input.byte().map(drop),

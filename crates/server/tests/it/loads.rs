@@ -1,5 +1,6 @@
 //! A user's own files go into every kind of bucket, whole or not at all.
 
+mod existing_keys;
 mod tunnels;
 
 use serde_json::{Value, json};

@@ -1,5 +1,6 @@
 //! A blocking connection to a Redis port, over TCP or TLS.
 
+use std::collections::BTreeMap;
 use std::io::{self, BufReader, ErrorKind, Read, Write};
 use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
 use std::sync::Arc;
@@ -37,6 +38,15 @@ pub fn command<const N: usize>(words: [&(dyn AsRef<[u8]> + '_); N]) -> Command {
 pub fn error_in(reply: &Reply) -> Option<String> {
     let Reply::Error(text) = reply else { return None };
     Some(String::from_utf8_lossy(text).into_owned())
+}
+
+/// The number of keys in each database, as `INFO keyspace` gives it.
+pub fn key_counts_in(info: &str) -> BTreeMap<u64, u64> {
+    let count = |line: &str| {
+        let (database, rest) = line.strip_prefix("db")?.split_once(":keys=")?;
+        database.parse().ok().zip(rest.split(',').next()?.parse().ok())
+    };
+    info.lines().filter_map(count).collect()
 }
 
 /// True if a command that Torc has refused with this error may succeed in a moment, at this node or at another.

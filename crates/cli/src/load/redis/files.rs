@@ -5,6 +5,7 @@ use std::io::{self, BufRead, BufReader, Cursor, ErrorKind, Read};
 use std::path::{Path, PathBuf};
 
 use torc_redis::rdb::{self, Found};
+use torc_txn::slots::slot_of;
 
 use super::aof::{self, MANIFEST_BYTES_MAX, Manifest};
 use super::replay::{KEEP_GOING, Replay, name_of};
@@ -38,6 +39,10 @@ pub struct Contents {
     pub databases: BTreeSet<u64>,
     pub keys: u64,
     pub writes: u64,
+    /// The slots in which a snapshot has keys.
+    pub filled_slots: BTreeSet<u16>,
+    /// A snapshot says that a shard of a cluster has saved it.
+    pub is_of_shard: bool,
 }
 
 impl Contents {
@@ -155,9 +160,11 @@ impl Saved {
         let mut contents = Contents::default();
         let mut progress = ProgressMeter::new("checked", None);
         let mut count = |found: Found| {
-            if let Found::Key { database, piece, .. } = found
+            contents.is_of_shard |= matches!(found, Found::Slot);
+            if let Found::Key { database, key, piece } = found
                 && args.wants(database)
             {
+                contents.filled_slots.insert(slot_of(&key));
                 contents.note(database);
                 progress.add(piece.is_last.into(), 0);
             }

@@ -4,12 +4,12 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use torc_redis::Reply;
+use torc_redis::{Piece, Reply};
 use twox_hash::XxHash3_128;
 
 use super::connection::{Command, command, error_in};
 use super::report::Report;
-use super::target::Target;
+use super::target::{Existing, Target};
 use super::translation::is;
 use crate::failure::Failure;
 
@@ -26,26 +26,48 @@ pub struct Libraries {
 
 impl Libraries {
     /// Returns true if the library has to be sent.
-    fn remember(&mut self, piece: &[u8]) -> bool {
-        self.imported.len() == REMEMBERED_MAX || self.imported.insert(XxHash3_128::oneshot(piece))
+    fn remember(&mut self, text: &[u8]) -> bool {
+        self.imported.len() == REMEMBERED_MAX || self.imported.insert(XxHash3_128::oneshot(text))
     }
 }
 
-/// Loads a library of a snapshot, given as an encoded piece.
-pub fn import(piece: &Bytes, target: &mut Target, report: &mut Report) -> Result<(), Failure> {
-    if !target.libraries.remember(piece) {
+/// Loads a library of a snapshot. Only `--replace` replaces one of the same name.
+pub fn import(piece: &Piece, target: &mut Target, report: &mut Report) -> Result<(), Failure> {
+    const NAME: &[u8] = b"a library of functions";
+    let text = piece.library_text().cloned().unwrap_or_default();
+    if !target.libraries.remember(&text) {
         return Ok(());
     }
-    let replies = everywhere(&command([&"TORC.IMPORT", &"", piece]), target, report)?;
+    let load = match target.existing {
+        Existing::Replace => command([&"FUNCTION", &"LOAD", &"REPLACE", &text]),
+        Existing::Compare | Existing::Merge => command([&"TORC.IMPORT", &"", &piece.encode()]),
+    };
+    let replies = everywhere(&load, target, report)?;
+    let is_kept = |reply: &Reply| *reply == Reply::flag(false);
     match replies.iter().find_map(error_in) {
-        Some(error) => report.leave_out(b"a library of functions", &error),
-        None if replies.contains(&Reply::flag(true)) => report.libraries += 1,
-        None => {}
+        Some(error) => report.leave_out(NAME, &error),
+        None => report.libraries += u64::from(!replies.iter().all(is_kept)),
     }
-    if replies.contains(&Reply::flag(false)) {
-        report.note("a library of functions that a bucket has already stays as it is".into());
+    if !replies.iter().any(is_kept) {
+        return Ok(());
+    }
+    let listings = everywhere(&command([&"FUNCTION", &"LIST", &"WITHCODE"]), target, report)?;
+    if listings.iter().all(|listing| has_text(listing, &text)) {
+        return Ok(());
+    }
+    let why = "a bucket has another library of its name, which stays as it is";
+    match target.existing {
+        Existing::Merge => report.note(format!("a library of functions is not loaded: {why}")),
+        Existing::Compare | Existing::Replace => report.leave_out(NAME, &format!("{why} without --replace")),
     }
     Ok(())
+}
+
+fn has_text(reply: &Reply, text: &Bytes) -> bool {
+    match reply {
+        Reply::Array(parts) => parts.iter().any(|part| has_text(part, text)),
+        reply => matches!(reply, Reply::Bulk(found) if found == text),
+    }
 }
 
 /// Runs a FUNCTION command that may be repeated. Returns the error with which a bucket has refused it.

@@ -82,7 +82,7 @@ pub fn load(
         match found {
             Found::Key { database, key, piece } => loading.add(database, key, &piece).map_err(Stop::Failed)?,
             Found::Library(piece) => {
-                libraries::import(&piece.encode(), loading.target, loading.report).map_err(Stop::Failed)?;
+                libraries::import(&piece, loading.target, loading.report).map_err(Stop::Failed)?;
             }
             Found::Foreign {
                 database,
@@ -93,7 +93,7 @@ pub fn load(
                     .report
                     .leave_out(&key, &format!("it has the type {type_name} of a module"));
             }
-            Found::Foreign { .. } => {}
+            Found::Foreign { .. } | Found::Slot => {}
             Found::ModuleData { type_name } => {
                 loading.report.note(format!(
                     "the module of the type {type_name} has settings, which stay behind"
@@ -111,7 +111,7 @@ pub fn load(
     }
 }
 
-fn now_ms() -> u64 {
+pub fn now_ms() -> u64 {
     SystemTime::now()
         .duration_since(UNIX_EPOCH)
         .unwrap_or_default()

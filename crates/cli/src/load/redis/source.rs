@@ -15,7 +15,7 @@ use torc_frontends::http::percent_decode;
 use torc_host::escaping::one_line;
 use torc_redis::{Reply, wire};
 
-use super::connection::{Command, Connection, SILENCE_MAX, command, error_in};
+use super::connection::{Command, Connection, SILENCE_MAX, command, error_in, key_counts_in};
 use super::spool::{self, spool};
 use super::topology::{Primary, Topology};
 use super::{RedisArgs, tls};
@@ -187,11 +187,7 @@ impl Source {
 
     /// The number of keys in each database.
     pub fn key_counts(&mut self) -> Result<BTreeMap<u64, u64>, Failure> {
-        let count = |line: &str| {
-            let (database, rest) = line.strip_prefix("db")?.split_once(":keys=")?;
-            database.parse().ok().zip(rest.split(',').next()?.parse().ok())
-        };
-        Ok(self.info("keyspace")?.lines().filter_map(count).collect())
+        Ok(key_counts_in(&self.info("keyspace")?))
     }
 
     /// Fails if the server is no longer the one that `replica` follows.

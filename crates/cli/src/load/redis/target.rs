@@ -28,7 +28,19 @@ const TRY_AGAIN_AFTER: Duration = Duration::from_millis(200);
 const HOLD: Duration = Duration::from_secs(120);
 const RENEW_AFTER: Duration = Duration::from_secs(5);
 
+/// What a load does about the keys that the target has.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Existing {
+    /// It fails unless they equal the source's.
+    Compare,
+    /// `--replace`: it deletes them first.
+    Replace,
+    /// `--merge`: they stay.
+    Merge,
+}
+
 pub struct Target {
+    pub existing: Existing,
     /// Writes are applied after the snapshot: a server's with `--follow`, or those of an append-only file.
     pub follows: bool,
     /// `--keep-going`: a write that can't be applied is left out.
@@ -47,7 +59,7 @@ pub struct Target {
     connection: Option<(Connection, Option<u64>)>,
     /// The databases whose buckets `begin` has prepared for writing.
     used: BTreeSet<u64>,
-    /// Those of `used` whose buckets had keys before. Known only if writes follow.
+    /// Those of `used` whose buckets have keys that `--merge` keeps. Known only if writes follow.
     shared: BTreeSet<u64>,
     /// When the hold on expiry was last renewed.
     held_at: Instant,
@@ -91,6 +103,11 @@ impl Target {
         }
         let run = secrets::draw().map_err(|error| Failure::local("no_randomness", error.to_string()))?;
         Ok(Self {
+            existing: match (args.replace, args.merge) {
+                (true, _) => Existing::Replace,
+                (_, true) => Existing::Merge,
+                _ => Existing::Compare,
+            },
             follows: args.follow,
             keeps_going: args.keep_going,
             database_count: DATABASES_MAX.into(),
@@ -116,7 +133,12 @@ impl Target {
         self.used.iter().copied().collect()
     }
 
-    /// True if the database's bucket had keys before this load.
+    /// What messages call a database's bucket.
+    pub fn name_of(&self, database: u64) -> String {
+        (self.bucket.as_ref()).map_or(format!("database {database}"), |name| format!("bucket '{name}'"))
+    }
+
+    /// True if the database's bucket has keys from before this load.
     pub fn is_shared(&self, database: u64) -> bool {
         self.shared.contains(&database)
     }
@@ -176,20 +198,6 @@ impl Target {
         )
     }
 
-    /// Fails unless the buckets of these databases are empty.
-    pub fn check_empty(&mut self, databases: &BTreeSet<u64>) -> Result<(), Failure> {
-        for database in databases {
-            if self.has_keys(*database)? {
-                let why = format!(
-                    "the bucket for database {database} has keys, and the writes of an append-only file are right only \
-                     in an empty one"
-                );
-                return Err(Failure::local("not_empty", why));
-            }
-        }
-        Ok(())
-    }
-
     fn has_keys(&mut self, database: u64) -> Result<bool, Failure> {
         let size = self.ask(database, &command([&"DBSIZE"]))?;
         let claims = self.claims.as_ref().filter(|claims| claims.database == database);
@@ -210,14 +218,15 @@ impl Target {
         work: impl FnMut(&mut Connection) -> io::Result<T>,
     ) -> Result<T, Failure> {
         self.keep_holding()?;
-        if !self.used.contains(&database) {
-            self.begin(database)?;
-        }
+        self.begin(database)?;
         self.attempts(database, work)
     }
 
     /// Prepares a database's bucket for its first write: checks it, and holds its expiry if writes follow.
-    fn begin(&mut self, database: u64) -> Result<(), Failure> {
+    pub fn begin(&mut self, database: u64) -> Result<(), Failure> {
+        if self.used.contains(&database) {
+            return Ok(());
+        }
         let all = match self.bucket {
             Some(_) => self.used.iter().copied().chain([database]).collect(),
             None => [database].into(),
@@ -225,7 +234,7 @@ impl Target {
         self.check(all)?;
         self.used.insert(database);
         if self.follows {
-            if self.has_keys(database)? {
+            if self.existing == Existing::Merge && self.has_keys(database)? {
                 self.shared.insert(database);
             }
             self.hold(database, HOLD)?;
@@ -280,15 +289,21 @@ impl Target {
             None => true,
         };
         if self.follows {
-            for database in self.used() {
-                if is_last {
-                    self.hold(database, Duration::ZERO)?;
-                }
-                let delete = command([&"DEL", &self.marker]);
-                self.attempts(database, |connection| ask(connection, &delete))?;
+            if is_last {
+                (self.used().into_iter()).try_for_each(|database| self.hold(database, Duration::ZERO))?;
             }
+            self.delete_marker()?;
         }
         renewed
+    }
+
+    /// Deletes the key `marker` in each bucket.
+    pub fn delete_marker(&mut self) -> Result<(), Failure> {
+        let delete = command([&"DEL", &self.marker]);
+        for database in self.used() {
+            self.attempts(database, |connection| ask(connection, &delete))?;
+        }
+        Ok(())
     }
 
     fn hold(&mut self, database: u64, time: Duration) -> Result<(), Failure> {

@@ -12,21 +12,26 @@ use crate::harness::{Reply, done, err};
 /// Database 1 with the key `k`.
 const SNAPSHOT: &[u8] = b"REDIS0010\xfe\x01\x00\x01k\x01v\xff\0\0\0\0\0\0\0\0";
 
-/// Starts a mock of a cluster's node, and returns its URL. In its `CLUSTER NODES`, `OWN` stands for its real address.
 fn node_announcing(nodes: &str) -> String {
+    node_with(nodes, SNAPSHOT.to_vec())
+}
+
+/// Starts a mock of a cluster's node, and returns its URL. In its `CLUSTER NODES`, `OWN` stands for its real address.
+pub(super) fn node_with(nodes: &str, snapshot: Vec<u8>) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
     let address = listener.local_addr().expect("an address").to_string();
     let nodes = nodes.replace("OWN", &address);
     std::thread::spawn(move || {
         for stream in listener.incoming().flatten() {
             let nodes = nodes.clone();
-            std::thread::spawn(move || serve(&stream, &nodes));
+            let snapshot = snapshot.clone();
+            std::thread::spawn(move || serve(&stream, &nodes, &snapshot));
         }
     });
     format!("redis://{address}")
 }
 
-fn serve(mut stream: &TcpStream, nodes: &str) -> std::io::Result<()> {
+fn serve(mut stream: &TcpStream, nodes: &str, snapshot: &[u8]) -> std::io::Result<()> {
     let bulk = |text: &str| format!("${}\r\n{text}\r\n", text.len()).into_bytes();
     let mut reader = BufReader::new(stream);
     while let torc_redis::Reply::Array(words) = wire::read_reply_within(&mut reader, 1 << 10)? {
@@ -37,8 +42,8 @@ fn serve(mut stream: &TcpStream, nodes: &str) -> std::io::Result<()> {
             b"INFO" => bulk("cluster_enabled:1\r\ndb1:keys=1,expires=0"),
             b"CLUSTER" => bulk(nodes),
             b"PSYNC" => [
-                format!("+FULLRESYNC id 0\r\n${}\r\n", SNAPSHOT.len()).as_bytes(),
-                SNAPSHOT,
+                format!("+FULLRESYNC id 0\r\n${}\r\n", snapshot.len()).as_bytes(),
+                snapshot,
             ]
             .concat(),
             b"REPLCONF" if words[1] == torc_redis::Reply::Bulk("ACK".into()) => Vec::new(),
