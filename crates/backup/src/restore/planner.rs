@@ -201,7 +201,7 @@ fn source<'a>(
         |date_ms: u64| chosen.are_dates_trusted && date_ms <= manifest.ended_ms.saturating_add(SKEW_MS_MAX);
     match (request.until_ms, content.group()) {
         (Some(_), None) if request.bucket.is_some() => refused(format!(
-            "bucket '{name}' is available, and has no change feed; name a backup instead of --until"
+            "bucket '{name}' is available, and has no change feed; leave --until out, and name a backup"
         )),
         (Some(until_ms), Some(group)) if until_ms < group.first.date_ms() && is_trusted(group.first.date_ms()) => {
             let first = date(group.first.date_ms());

@@ -91,8 +91,12 @@ pub fn run(args: RestoreArgs, session: &mut Session) -> Result<(), Failure> {
         keys: args.key.into_iter().map(OsString::into_vec).collect(),
         prefixes: args.prefix.into_iter().map(OsString::into_vec).collect(),
     };
-    let live = (request.bucket.as_ref()).filter(|_| !choice.keys.is_empty() || !choice.prefixes.is_empty());
-    let key_copy = (live.map(|live| KeyCopy::new(live, choice, args.replace, session))).transpose()?;
+    let key_copy = match &request.bucket {
+        Some(live) if !choice.keys.is_empty() || !choice.prefixes.is_empty() => {
+            Some(KeyCopy::new(live, choice, args.replace, session)?)
+        }
+        _ => None,
+    };
     if let Some(key_copy) = &key_copy {
         request.new_name = Some(key_copy.temporary.clone());
         request.replace = false;

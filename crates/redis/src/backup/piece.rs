@@ -131,7 +131,7 @@ impl Piece {
 
     /// The source text, if this is a library of functions.
     pub fn library_text(&self) -> Option<&Bytes> {
-        self.words.first().filter(|_| self.kind.is_none())
+        if self.kind.is_none() { self.words.first() } else { None }
     }
 
     /// Encodes the piece as `TORC.IMPORT` takes it.

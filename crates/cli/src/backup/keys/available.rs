@@ -94,6 +94,16 @@ pub fn copy(copy: &KeyCopy, has_siblings: bool, session: &mut Session) -> Result
     Ok(counts)
 }
 
+impl RedisKey {
+    /// The command that gives a key this expiry. Without PERSIST it would keep the bucket's default ttl.
+    fn expiry_of(&self, key: &[u8]) -> Value {
+        match self.expires_ms {
+            Some(ms) => json!(["PEXPIREAT", word(key), ms]),
+            None => json!(["PERSIST", word(key)]),
+        }
+    }
+}
+
 impl OneKey<'_> {
     fn copy(&mut self, has_siblings: bool, session: &mut Session) -> Result<(), Failure> {
         let path = format!(
@@ -116,7 +126,10 @@ impl OneKey<'_> {
                 match decoded(&record.sort)?.first() {
                     Some(&FIELD_PREFIX) => elements.push(record),
                     Some(_) => self.copy_record(record, session)?,
-                    None if is_wanted => drop(self.put(record, true, session)?),
+                    None if is_wanted => {
+                        self.put(record, true, session)?;
+                        run(&self.copy.live, &[saved.expiry_of(self.key)], session)?;
+                    }
                     None => {}
                 }
             }
@@ -161,7 +174,7 @@ impl OneKey<'_> {
         let mut commands = vec![json!(["MULTI"])];
         commands.extend(are_first.then(|| json!(["DEL", key])));
         commands.push(Value::Array(add));
-        commands.extend(saved.expires_ms.map(|ms| json!(["PEXPIREAT", key, ms])));
+        commands.push(saved.expiry_of(self.key));
         commands.push(json!(["EXEC"]));
         run(&self.copy.live, &commands, session)?;
         // Only HTTP gives a field an expiry of its own.

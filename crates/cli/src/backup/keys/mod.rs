@@ -25,6 +25,9 @@ impl KeyCopy {
                        from there with its own client";
             return Err(Failure::local("wrong_mode", why));
         }
+        if choice.keys.iter().any(Vec::is_empty) {
+            return Err(Failure::local("bad_request", "--key is empty"));
+        }
         let random = secrets::draw().map_err(|error| Failure::local("no_randomness", error.to_string()))?;
         Ok(Self {
             temporary: format!("restoring-{}", String::from_utf8_lossy(&random.expose()[..12])),
@@ -111,6 +114,10 @@ impl KeyCopy {
             return Ok(());
         }
         let why = format!("{}; keys restored: {}", flaws.join("; "), counts.restored);
-        Err(Failure::local("not_restored", why))
+        let mut failure = Failure::local("not_restored", why);
+        if counts.restored > 0 {
+            failure.error["outcome"] = "unknown".into();
+        }
+        Err(failure)
     }
 }

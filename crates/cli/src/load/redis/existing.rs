@@ -33,33 +33,61 @@ pub struct Scope {
 }
 
 impl Scope {
-    /// `of_source` are the databases in which the source has keys. It may have emptied the others since an earlier
-    /// load, so these belong to the scope too, if a load could have written to them.
+    /// `of_source` are the databases in which the source has keys. Fails if the user may not load them.
     pub fn find(
         of_source: &BTreeSet<u64>,
-        mut slots: Option<Vec<RangeInclusive<u16>>>,
+        slots: Option<Vec<RangeInclusive<u16>>>,
         target: &mut Target,
     ) -> Result<Self, Failure> {
         let mut databases = of_source.clone();
-        let first = of_source.first().copied().unwrap_or(target.all_databases()[0]);
-        if target.all_databases().len() == 1 || target.existing == Existing::Merge {
-            databases.insert(first);
-        } else {
-            // Selecting a database would create its bucket.
-            let info = match target.ask(first, &command([&"INFO", &"keyspace"]))? {
-                Reply::Bulk(info) => info,
-                reply => return Err(unexpected(&reply)),
-            };
-            for database in key_counts_in(&String::from_utf8_lossy(&info)).into_keys() {
-                if database < target.database_count && can_load(database, target)? {
-                    databases.insert(database);
-                }
+        if databases.is_empty() {
+            databases.insert(target.all_databases()[0]);
+        }
+        for database in &databases {
+            if let Some(why) = target.refusal_to_load(*database)? {
+                return Err(Failure::local("refused", why));
             }
         }
-        if let Some(slots) = &mut slots {
-            slots.sort_by_key(|range| *range.start());
+        let scope = Self {
+            databases,
+            slots: slots.map(|mut slots| {
+                slots.sort_by_key(|range| *range.start());
+                slots
+            }),
+        };
+        if scope.slots.is_none() && target.existing != Existing::Merge && target.all_databases().len() > 1 {
+            scope.check_other_databases(target)?;
         }
-        Ok(Self { databases, slots })
+        Ok(scope)
+    }
+
+    /// Fails if a database has keys, and the source has none there. They may be left from an earlier load, or be
+    /// another application's, so neither keeping nor deleting them is safe.
+    fn check_other_databases(&self, target: &mut Target) -> Result<(), Failure> {
+        // Selecting each database would create its bucket.
+        let own = self.databases.first().copied().unwrap_or(0);
+        let info = match target.ask(own, &command([&"INFO", &"keyspace"]))? {
+            Reply::Bulk(info) => info,
+            reply => return Err(unexpected(&reply)),
+        };
+        for database in key_counts_in(&String::from_utf8_lossy(&info)).into_keys() {
+            if !self.databases.contains(&database)
+                && database < target.database_count
+                && target.refusal_to_load(database)?.is_none()
+            {
+                let why = format!(
+                    "database {database} has keys already, and the source has none there; if an earlier load has left \
+                     them, delete them with FLUSHDB, which --replace does only in the source's databases. To keep \
+                     them, choose a database with --database, or add --merge"
+                );
+                return Err(Failure::local("not_empty", why));
+            }
+        }
+        Ok(())
+    }
+
+    pub fn databases(&self) -> impl Iterator<Item = u64> {
+        self.databases.iter().copied()
     }
 
     /// Fails if the scope has a key. Writes that follow a snapshot are right only without one.
@@ -111,7 +139,9 @@ impl Scope {
         }
         replay.flush()?;
         // The next replay numbers its batches anew.
-        target.delete_marker()
+        target.delete_marker()?;
+        // FLUSHDB has deleted the claims too.
+        target.renew_claims()
     }
 
     fn has_slot_of(&self, key: &[u8]) -> bool {
@@ -146,15 +176,6 @@ impl Scope {
             }
         }
         Ok(outside)
-    }
-}
-
-/// False for a database that is an available bucket, or that the user's grants don't let him load.
-fn can_load(database: u64, target: &mut Target) -> Result<bool, Failure> {
-    match error_in(&target.ask(database, &command([&"TORC.EXPORT", &"1"]))?) {
-        None => Ok(true),
-        Some(error) if error.starts_with("WRONGMODE") || error.starts_with("NOPERM") => Ok(false),
-        Some(error) => Err(Failure::local("refused", error)),
     }
 }
 

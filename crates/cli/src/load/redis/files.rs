@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::io::{self, BufRead, BufReader, Cursor, ErrorKind, Read};
 use std::path::{Path, PathBuf};
 
+use bytes::Bytes;
 use torc_redis::rdb::{self, Found};
 use torc_txn::slots::slot_of;
 
@@ -22,6 +23,8 @@ use crate::terminal::progress::ProgressMeter;
 const TRAILING_BYTES_MAX: u64 = 1 << 20;
 /// How many databases are noted. Far fewer are enough to refuse a load that does not choose one.
 const DATABASES_NOTED_MAX: usize = 1_024;
+/// How many libraries are compared before the load. Any further one is compared when it is loaded.
+const LIBRARIES_NOTED_MAX: usize = 16;
 /// The length of RDB's magic number.
 const MAGIC_BYTES: u64 = 9;
 /// The note in a snapshot with which the single append-only file of Redis 6 begins.
@@ -43,6 +46,8 @@ pub struct Contents {
     pub filled_slots: BTreeSet<u16>,
     /// A snapshot says that a shard of a cluster has saved it.
     pub is_of_shard: bool,
+    /// The texts of a snapshot's first libraries of functions.
+    pub libraries: Vec<Bytes>,
 }
 
 impl Contents {
@@ -161,6 +166,11 @@ impl Saved {
         let mut progress = ProgressMeter::new("checked", None);
         let mut count = |found: Found| {
             contents.is_of_shard |= matches!(found, Found::Slot);
+            if let Found::Library(piece) = &found
+                && contents.libraries.len() < LIBRARIES_NOTED_MAX
+            {
+                contents.libraries.extend(piece.library_text().cloned());
+            }
             if let Found::Key { database, key, piece } = found
                 && args.wants(database)
             {

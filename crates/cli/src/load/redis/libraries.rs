@@ -33,11 +33,13 @@ impl Libraries {
 
 /// Loads a library of a snapshot. Only `--replace` replaces one of the same name.
 pub fn import(piece: &Piece, target: &mut Target, report: &mut Report) -> Result<(), Failure> {
-    const NAME: &[u8] = b"a library of functions";
     let text = piece.library_text().cloned().unwrap_or_default();
     if !target.libraries.remember(&text) {
         return Ok(());
     }
+    // A snapshot has its libraries before its keys, so no key is written yet.
+    let takers = databases(target, report)?.into_iter();
+    check(&text, takers.map(|(database, _)| database), target)?;
     let load = match target.existing {
         Existing::Replace => command([&"FUNCTION", &"LOAD", &"REPLACE", &text]),
         Existing::Compare | Existing::Merge => command([&"TORC.IMPORT", &"", &piece.encode()]),
@@ -45,29 +47,50 @@ pub fn import(piece: &Piece, target: &mut Target, report: &mut Report) -> Result
     let replies = everywhere(&load, target, report)?;
     let is_kept = |reply: &Reply| *reply == Reply::flag(false);
     match replies.iter().find_map(error_in) {
-        Some(error) => report.leave_out(NAME, &error),
+        Some(error) => report.leave_out(b"a library of functions", &error),
         None => report.libraries += u64::from(!replies.iter().all(is_kept)),
     }
-    if !replies.iter().any(is_kept) {
-        return Ok(());
-    }
-    let listings = everywhere(&command([&"FUNCTION", &"LIST", &"WITHCODE"]), target, report)?;
-    if listings.iter().all(|listing| has_text(listing, &text)) {
-        return Ok(());
-    }
-    let why = "a bucket has another library of its name, which stays as it is";
-    match target.existing {
-        Existing::Merge => report.note(format!("a library of functions is not loaded: {why}")),
-        Existing::Compare | Existing::Replace => report.leave_out(NAME, &format!("{why} without --replace")),
+    if target.existing == Existing::Merge && replies.iter().any(is_kept) {
+        report.note("a library of functions that a bucket has already stays as it is".into());
     }
     Ok(())
 }
 
-fn has_text(reply: &Reply, text: &Bytes) -> bool {
-    match reply {
-        Reply::Array(parts) => parts.iter().any(|part| has_text(part, text)),
-        reply => matches!(reply, Reply::Bulk(found) if found == text),
+/// Without a flag, fails if one of these databases has another library under the name of this one.
+pub fn check(text: &Bytes, databases: impl Iterator<Item = u64>, target: &mut Target) -> Result<(), Failure> {
+    if target.existing != Existing::Compare {
+        return Ok(());
     }
+    for database in databases {
+        if has_namesake(
+            &target.ask(database, &command([&"FUNCTION", &"LIST", &"WITHCODE"]))?,
+            text,
+        ) {
+            let why = format!(
+                "{} has another library of functions already that begins with \"{}\"; --replace replaces it, and \
+                 --merge keeps it",
+                target.name_of(database),
+                first_line(text).escape_ascii()
+            );
+            return Err(Failure::local("not_empty", why));
+        }
+    }
+    Ok(())
+}
+
+fn has_namesake(listing: &Reply, text: &Bytes) -> bool {
+    match listing {
+        Reply::Array(parts) => parts.iter().any(|part| has_namesake(part, text)),
+        other => matches!(other, Reply::Bulk(found) if found != text && first_line(found) == first_line(text)),
+    }
+}
+
+/// The line that names a library.
+fn first_line(text: &[u8]) -> &[u8] {
+    text.split(|byte| *byte == b'\n')
+        .next()
+        .unwrap_or_default()
+        .trim_ascii()
 }
 
 /// Runs a FUNCTION command that may be repeated. Returns the error with which a bucket has refused it.
@@ -158,9 +181,7 @@ fn takers(target: &mut Target, report: &mut Report) -> Result<Vec<(u64, Bytes)>,
 /// A database's FUNCTION DUMP. Fails unless the user can load libraries into it.
 fn dump_of_taker(database: u64, target: &mut Target) -> Result<Bytes, Failure> {
     target.check([database].into())?;
-    // An empty piece is always refused, but for a missing grant first.
-    let trial = target.ask(database, &command([&"TORC.IMPORT", &"", &""]))?;
-    if let Some(error) = error_in(&trial).filter(|error| error.starts_with("NOPERM")) {
+    if let Some(error) = target.refusal_to_load(database)? {
         return Err(Failure::local("refused", error));
     }
     match target.ask(database, &command([&"FUNCTION", &"DUMP"]))? {

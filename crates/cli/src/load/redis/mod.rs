@@ -32,6 +32,7 @@ use crate::failure::Failure;
 use crate::session::Session;
 use crate::terminal::progress::ProgressMeter;
 use claims::Claims;
+use comparison::Comparison;
 use existing::Scope;
 use files::Contents;
 pub(super) use files::{Saved, manifest_at};
@@ -60,7 +61,8 @@ pub struct RedisArgs {
     /// After the copy, apply the server's writes until Ctrl-C
     #[arg(long, requires = "from", conflicts_with = "check")]
     follow: bool,
-    /// Delete the target's keys before data from Redis is loaded; for one shard of a cluster, those of its slots
+    /// First delete the keys of the databases that data from Redis goes into; for one shard of a cluster, only those of
+    /// its slots
     #[arg(long)]
     replace: bool,
     /// Keep the target's keys where they differ from Redis's, and add only those that it lacks
@@ -103,14 +105,11 @@ pub(super) fn load_saved(
     let mut target = Target::new(&args.redis, bucket, session)?;
     target.check(contents.databases.clone()).map_err(before_anything)?;
     target.follows = matches!(saved, Saved::AppendOnly(_));
-    let (scope, note) = compare_saved(saved, &contents, args, &mut target).map_err(before_anything)?;
+    let scope = compare_saved(saved, &contents, args, &mut target).map_err(before_anything)?;
     if args.check {
-        return say_checked(contents.keys, contents.writes, note, session);
+        return say_checked(contents.keys, contents.writes, None, session);
     }
     let mut report = Report::new(session);
-    if let Some(note) = note {
-        report.note(note);
-    }
     let emptied = scope.empty_if_asked(&mut target);
     let loaded = emptied.and_then(|()| saved.load(contents.keys, &mut target, &mut report));
     let released = target.release();
@@ -123,43 +122,53 @@ pub(super) fn load_saved(
     report.finish(session)
 }
 
-/// Fails if the target has keys that loading these files would leave different. Returns the part of the target that
-/// they cover, and a note if that is uncertain.
-fn compare_saved(
-    saved: &Saved,
-    contents: &Contents,
-    args: &LoadArgs,
-    target: &mut Target,
-) -> Result<(Scope, Option<String>), Failure> {
-    let Saved::Snapshot(file) = saved else {
-        // A shard's log may write to slots that it has given away since, so it covers all.
-        let scope = Scope::find(&contents.databases, None, target)?;
-        if target.existing != Existing::Replace {
-            scope.check_empty(false, target)?;
-        }
-        return Ok((scope, None));
+/// Fails if the target has keys that loading these files would leave different, or that `--replace` would delete
+/// although they may be another shard's. Returns the part of the target that the files cover.
+fn compare_saved(saved: &Saved, contents: &Contents, args: &LoadArgs, target: &mut Target) -> Result<Scope, Failure> {
+    let path = args.bucket_and_path().1.unwrap_or_default();
+    let is_snapshot = !target.follows;
+    // A shard's log may write to slots that it has given away since, so its slots are never known.
+    let owned = match is_snapshot {
+        true => shard_file::owned_slots(&path, &contents.filled_slots),
+        false => None,
     };
-    let (_, path) = args.bucket_and_path();
-    let owned = path.and_then(|path| shard_file::owned_slots(&path, &contents.filled_slots));
-    let is_uncertain = owned.is_none() && contents.is_of_shard;
-    let slots = owned.or(is_uncertain.then(|| shard_file::ranges_of(&contents.filled_slots)));
-    let scope = Scope::find(&contents.databases, slots, target)?;
-    if target.existing == Existing::Merge || (target.existing == Existing::Replace && !is_uncertain) {
-        return Ok((scope, None));
+    let is_of_shard = contents.is_of_shard || (!is_snapshot && shard_file::is_in_a_node(&path));
+    let has_unknown_slots = owned.is_none() && (is_of_shard || contents.databases.is_empty());
+    let filled = (is_snapshot && is_of_shard).then(|| shard_file::ranges_of(&contents.filled_slots));
+    let scope = Scope::find(&contents.databases, owned.or(filled), target)?;
+    for text in &contents.libraries {
+        libraries::check(text, scope.databases(), target)?;
+    }
+    let replaces = target.existing == Existing::Replace;
+    if !is_snapshot && !replaces {
+        scope.check_empty(false, target)?;
+        return Ok(scope);
+    }
+    if target.existing == Existing::Merge || (replaces && !has_unknown_slots) {
+        return Ok(scope);
     }
     let (mut comparison, outside) = scope.read(target)?;
-    let note = (is_uncertain && outside > 0 && !comparison.is_empty()).then(|| {
-        format!(
-            "{outside} keys stay, since this shard's file has none in their slots; with the node's {} beside the \
-             file, its empty slots count too",
+    let has_foreign_keys = match is_snapshot && is_of_shard {
+        true => outside > 0 && (replaces || !comparison.is_empty()),
+        false => replaces && !comparison.is_empty(),
+    };
+    if has_unknown_slots && has_foreign_keys {
+        let why = format!(
+            "the target has keys already that may be another shard's or stale, since these files don't show which \
+             slots they cover; --replace needs an RDB file with its node's {} beside it. Otherwise empty the bucket \
+             with FLUSHDB and load all again, or keep its keys with --merge",
             shard_file::NODES_FILE
-        )
-    });
-    if target.existing == Existing::Compare && !comparison.is_empty() {
+        );
+        return Err(Failure::local("not_empty", why));
+    }
+    if let Saved::Snapshot(file) = saved
+        && !replaces
+        && !comparison.is_empty()
+    {
         existing::compare(BufReader::new(file.content()), &file.name, &mut comparison)?;
         existing::check_equal(comparison, target)?;
     }
-    Ok((scope, note))
+    Ok(scope)
 }
 
 pub(super) fn load_from_server(args: &LoadArgs, bucket: Option<String>, session: &mut Session) -> Result<(), Failure> {
@@ -170,18 +179,14 @@ pub(super) fn load_from_server(args: &LoadArgs, bucket: Option<String>, session:
     target.database_count = servers.all[0].database_count().map_err(before_anything)?;
     let databases = BTreeSet::from_iter(counts.keys().copied());
     target.check(databases.clone()).map_err(before_anything)?;
-    let slots = servers.slots(0).filter(|_| servers.is_partial()).map(<[_]>::to_vec);
-    let scope = Scope::find(&databases, slots, &mut target).map_err(before_anything)?;
+    let slots = if servers.is_partial() { servers.slots(0) } else { None };
+    let scope = Scope::find(&databases, slots.map(<[_]>::to_vec), &mut target).map_err(before_anything)?;
     let first_database = counts.keys().next().copied().or(args.redis.database).unwrap_or(0);
     let keys = counts.into_values().fold(0, u64::saturating_add);
-    let copies = compare_servers(&mut servers, &scope, &mut target).map_err(before_anything)?;
+    let snapshots = take_snapshots(&servers, &scope, &mut target).map_err(before_anything)?;
     if args.check {
         return say_checked(keys, 0, servers.note, session);
     }
-    let replicas = match copies.is_empty() {
-        true => servers.replicate().map_err(before_anything)?,
-        false => Vec::new(),
-    };
     if args.redis.follow && servers.is_sharded() {
         let claims = Claims::new(first_database, target.marker.clone(), servers.primaries());
         target.claim(claims).map_err(before_anything)?;
@@ -198,12 +203,8 @@ pub(super) fn load_from_server(args: &LoadArgs, bucket: Option<String>, session:
     if let Some(note) = servers.note.take() {
         report.note(note);
     }
-    let shards = scope.empty_if_asked(&mut target).and_then(|()| {
-        for (copy, source) in copies.into_iter().zip(&servers.all) {
-            snapshot::load(copy, &source.name, &mut target, &mut progress, &mut report)?;
-        }
-        load_snapshots(&mut servers, replicas, &mut target, &mut progress, &mut report)
-    });
+    let shards = (scope.empty_if_asked(&mut target))
+        .and_then(|()| load_snapshots(&mut servers, snapshots, &mut target, &mut progress, &mut report));
     progress.finish(true);
     let loaded = shards.and_then(|shards| match args.redis.follow {
         true => follow::run(&mut servers, shards, Replay::new(&mut target, &mut report)),
@@ -216,40 +217,45 @@ pub(super) fn load_from_server(args: &LoadArgs, bucket: Option<String>, session:
     report.finish(session)
 }
 
-/// Fails if the target has keys that the servers' snapshots would leave different. If it had to take these for that, it
-/// returns their copies.
-fn compare_servers(servers: &mut Servers, scope: &Scope, target: &mut Target) -> Result<Vec<Box<dyn Read>>, Failure> {
-    let mut copies = Vec::new();
-    if target.follows || target.existing != Existing::Compare {
-        return Ok(copies);
-    }
-    let (mut comparison, _) = scope.read(target)?;
-    if comparison.is_empty() {
-        return Ok(copies);
-    }
+/// A server's stream, and the copy of its snapshot if that is read already.
+struct Snapshot {
+    replica: Replica,
+    copy: Option<Box<dyn Read>>,
+}
+
+/// Asks the servers for their snapshots. Fails if the target has keys that these would leave different. For
+/// `--replace` they are read first too, so that one which can't be read deletes nothing.
+fn take_snapshots(servers: &Servers, scope: &Scope, target: &mut Target) -> Result<Vec<Snapshot>, Failure> {
+    let mut comparison = match target.existing {
+        Existing::Compare if !target.follows => scope.read(target)?.0,
+        _ => Comparison::new(),
+    };
+    let reads_first = !comparison.is_empty() || target.existing == Existing::Replace;
+    let mut snapshots = Vec::new();
     for (mut replica, source) in servers.replicate()?.into_iter().zip(&servers.all) {
-        copies.push(existing::compare_and_keep(
-            &mut replica.stream,
-            &source.name,
-            &mut comparison,
-        )?);
+        let copy = reads_first.then(|| existing::compare_and_keep(&mut replica.stream, &source.name, &mut comparison));
+        let copy = copy.transpose()?;
+        snapshots.push(Snapshot { replica, copy });
     }
-    servers.check_slots()?;
-    existing::check_equal(comparison, target).map(|()| copies)
+    existing::check_equal(comparison, target).map(|()| snapshots)
 }
 
 /// Loads each server's snapshot. If writes are to follow, returns their streams.
 fn load_snapshots(
     servers: &mut Servers,
-    replicas: Vec<Replica>,
+    snapshots: Vec<Snapshot>,
     target: &mut Target,
     progress: &mut ProgressMeter,
     report: &mut Report,
 ) -> Result<Vec<Shard>, Failure> {
     let mut shards = Vec::new();
-    for (index, mut replica) in replicas.into_iter().enumerate() {
+    for (index, Snapshot { mut replica, copy }) in snapshots.into_iter().enumerate() {
         let name = &servers.all[index].name;
-        let database = snapshot::load(&mut replica.stream, name, target, progress, report)?;
+        let source: Box<dyn Read + '_> = match copy {
+            Some(copy) => copy,
+            None => Box::new(&mut replica.stream),
+        };
+        let database = snapshot::load(source, name, target, progress, report)?;
         if target.follows {
             replica.end_snapshot().map_err(|error| source::failure(name, &error))?;
             shards.push(Shard::new(replica, database));

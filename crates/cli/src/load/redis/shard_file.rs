@@ -1,4 +1,4 @@
-//! The slots of an RDB file that one shard of a Redis Cluster has saved.
+//! The slots of the files that one shard of a Redis Cluster has saved.
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
@@ -18,6 +18,11 @@ pub fn owned_slots(snapshot: &Path, filled: &BTreeSet<u16>) -> Option<Vec<RangeI
     let slots = topology.primaries.swap_remove(topology.own_shard()?).slots;
     let is_owned = |slot: &u16| slots.iter().any(|range| range.contains(slot));
     filled.iter().all(is_owned).then_some(slots)
+}
+
+/// True if a node of a cluster has its [`NODES_FILE`] in or above the append-only folder of this path.
+pub fn is_in_a_node(log: &Path) -> bool {
+    log.ancestors().take(3).any(|folder| folder.join(NODES_FILE).exists())
 }
 
 /// The same slots as ranges.

@@ -12,7 +12,7 @@ use torc_txn::slots::slot_of;
 use super::connection::{Command, error_in, is_temporary};
 use super::libraries;
 use super::report::Report;
-use super::target::Target;
+use super::target::{Existing, Target};
 use crate::failure::Failure;
 use crate::input::slot_order::SlotOrder;
 use crate::terminal::progress::ProgressMeter;
@@ -233,6 +233,8 @@ impl Loading<'_> {
                 let why = format!("the bucket has the key \"{}\" already", key.escape_ascii());
                 return Err(Failure::local("not_empty", why));
             }
+            // The bucket was emptied, so this is a hash whose fields have all expired.
+            None if self.target.existing == Existing::Replace => self.report.expired += 1,
             None => self.report.kept += 1,
         }
         self.progress.add(1, 1);

@@ -198,6 +198,14 @@ impl Target {
         )
     }
 
+    /// Why the user can't load into a database: its bucket is available, or a grant is missing.
+    pub fn refusal_to_load(&mut self, database: u64) -> Result<Option<String>, Failure> {
+        // An empty piece is always refused, but for those reasons first.
+        let trial = command([&"TORC.IMPORT", &"", &""]);
+        let reply = self.attempts(database, |connection| ask(connection, &trial))?;
+        Ok(error_in(&reply).filter(|error| error.starts_with("NOPERM") || error.starts_with("WRONGMODE")))
+    }
+
     fn has_keys(&mut self, database: u64) -> Result<bool, Failure> {
         let size = self.ask(database, &command([&"DBSIZE"]))?;
         let claims = self.claims.as_ref().filter(|claims| claims.database == database);
@@ -271,7 +279,7 @@ impl Target {
     }
 
     /// After a failure the claims are forgotten and not released: the other load has yet to see them.
-    fn renew_claims(&mut self) -> Result<(), Failure> {
+    pub fn renew_claims(&mut self) -> Result<(), Failure> {
         if let Some(claims) = self.claims.take() {
             let renewed = self.attempts(claims.database, |connection| claims.renew(HOLD, connection))?;
             renewed.map_err(|why| Failure::local("refused", why))?;

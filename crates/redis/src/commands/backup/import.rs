@@ -69,7 +69,10 @@ pub(crate) async fn import(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
         return tx.head(&after).await?.map(|_| Reply::flag(false)).ok_or(OUT_OF_ORDER);
     }
     let elements = piece.elements().ok_or(INVALID_PIECE)?;
-    let has_expired = |element: &Element| matches!(element, Element::Field { expires_ms: Some(ms), .. } if *ms <= tx.context().wall_ms);
+    let has_expired = |element: &Element| match element {
+        Element::Field { expires_ms, .. } => expires_ms.is_some_and(|ms| ms <= tx.context().wall_ms),
+        _ => false,
+    };
     // A hash ends with its last field.
     if before == after && !tx.keeps_expired() && !elements.is_empty() && elements.iter().all(has_expired) {
         return Ok(Reply::flag(false));

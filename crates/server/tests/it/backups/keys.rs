@@ -23,7 +23,7 @@ fn ask(redis: &mut Resp, lines: &str) -> String {
 fn chosen_keys_come_back_and_replace_only_when_asked() {
     let target = Target::new();
     let cluster = target.cluster(1, "");
-    cluster.make_bucket("plain", r#"{"conflict":"lww"}"#);
+    cluster.make_bucket("plain", r#"{"conflict":"lww","ttl":3600}"#);
     cluster.make_bucket("merging", r#"{"conflict":"merge"}"#);
     let buckets = ["strong", "plain", "merging"];
     // More than a page of an available bucket; in a consistent one, more than a piece.
@@ -31,7 +31,10 @@ fn chosen_keys_come_back_and_replace_only_when_asked() {
     for bucket in buckets {
         let mut redis = client_of(&cluster, bucket);
         ask(&mut redis, &format!("HSET a:hash{fields}; EXPIRE a:hash 9000"));
-        ask(&mut redis, "SET a:gone old EX 9000; SET a:changed old; SET b old");
+        ask(
+            &mut redis,
+            "SET a:gone old EX 9000; SET a:changed old; PERSIST a:changed; SET b old",
+        );
     }
     ask(&mut client_of(&cluster, "merging"), "INCRBY a:count 7; SADD a:set x");
     back_up(&cluster);
@@ -55,6 +58,7 @@ fn chosen_keys_come_back_and_replace_only_when_asked() {
         }
         run(&cluster, &restore("--prefix a: --replace"));
         assert_eq!(ask(&mut redis, state), "old old new nil; 450");
+        assert_eq!(redis.call("TTL a:changed"), Reply::Integer(-1));
         assert!(matches!(redis.call("TTL a:hash"), Reply::Integer(8_000..=9_001)));
     }
     let mut merging = client_of(&cluster, "merging");

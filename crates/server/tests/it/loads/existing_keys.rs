@@ -65,14 +65,19 @@ fn a_second_load_fails_unless_the_target_would_equal_the_source() {
     assert_refused(&load_file(&cluster, &friday, ""), "1 in database 1, such as \"same\"");
     assert_eq!(redis.call("PERSIST same"), Reply::Integer(1));
 
-    // The source may have emptied a whole database.
+    // The source may have emptied a whole database, or that is another application's.
     let mut other = cluster[0].database(3);
     other.insist(&[b"SET", b"session", b"1"]);
-    assert_refused(&load_file(&cluster, &friday, ""), "1 in database 3");
+    for flags in ["", "--replace"] {
+        assert_refused(&load_file(&cluster, &friday, flags), "database 3 has keys");
+    }
     done(&load_file(&cluster, &friday, "--database 1 --replace"));
     assert_eq!(strings(&mut other), "session=1");
-    done(&load_file(&cluster, &friday, "--replace"));
-    assert_eq!(strings(&mut other), "");
+    // An empty file may be that of an empty shard.
+    assert_refused(
+        &load_file(&cluster, &sealed(b""), "--database 1 --replace"),
+        "another shard's",
+    );
 }
 
 #[test]
@@ -154,7 +159,9 @@ fn a_shard_is_compared_and_replaced_only_within_its_slots() {
     // A shard's file names the slots that have keys, and the node's nodes.conf also the empty ones.
     let file = sealed(b"\xf4\x4c\xe4\x01\x00\x00\x01b\x013");
     done(&load_file(&cluster, &file, ""));
-    assert!(err(&load_file(&cluster, &file, "--replace")).contains("3 keys stay"));
+    for flags in ["", "--replace"] {
+        assert_refused(&load_file(&cluster, &file, flags), "nodes.conf");
+    }
     let nodes = nodes.replace("OWN", "[::1]:2") + "vars currentEpoch 2 lastVoteEpoch 0\n";
     std::fs::write(cluster.dir.path().join("nodes.conf"), nodes).expect("a file");
     assert_refused(&load_file(&cluster, &file, ""), "1 in database 1, such as \"c\"");
@@ -174,7 +181,9 @@ fn a_library_that_has_changed_fails_the_load_unless_it_is_replaced() {
     for _ in 0..2 {
         done(&load_file(&cluster, &file(1), "--database 1"));
     }
-    assert_eq!(load_file(&cluster, &file(2), "--database 1").status.code(), Some(1));
+    for flags in ["--database 1", "--database 1 --check"] {
+        assert_refused(&load_file(&cluster, &file(2), flags), "name=a");
+    }
     done(&load_file(&cluster, &file(2), "--database 1 --merge"));
     assert_eq!(answer(), Reply::Integer(1));
     done(&load_file(&cluster, &file(2), "--database 1 --replace"));
@@ -201,4 +210,8 @@ fn an_append_only_file_needs_an_empty_target_or_replaces_it() {
     }
     done(&load(&cluster, &format!("{} --replace", path.display()), ""));
     assert_eq!(strings(&mut redis), "n=1");
+
+    std::fs::write(cluster.dir.path().join("nodes.conf"), "").expect("a file");
+    let of_a_shard = load(&cluster, &format!("{} --replace", path.display()), "");
+    assert_refused(&of_a_shard, "another shard's");
 }
