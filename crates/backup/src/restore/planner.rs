@@ -109,6 +109,23 @@ impl Backups<'_> {
                 ));
                 continue;
             }
+            if request.bucket.is_none() && request.until_ms.is_some() && saved.content.group().is_none() {
+                // The live bucket has the writes between the backup and the moment, which nothing could bring back.
+                let stays =
+                    manifest.path.starts_with(&folder_of(cluster)) && cluster.bucket_named(&saved.name).is_some();
+                let fate = if stays {
+                    "stays as it is"
+                } else {
+                    "comes back as of the backup"
+                };
+                (planned.notes).push(format!(
+                    "Bucket '{}' is available, and has no change feed: it {fate}.",
+                    saved.name
+                ));
+                if stays {
+                    continue;
+                }
+            }
             if manifest.partial.contains(&saved.name) {
                 planned.notes.push(format!(
                     "Bucket '{}' was read in one data centre alone, and may lack the writes of the others.",
@@ -184,7 +201,7 @@ fn source<'a>(
         |date_ms: u64| chosen.are_dates_trusted && date_ms <= manifest.ended_ms.saturating_add(SKEW_MS_MAX);
     match (request.until_ms, content.group()) {
         (Some(_), None) if request.bucket.is_some() => refused(format!(
-            "bucket '{name}' is available, and has no change feed; name a backup instead of --until"
+            "bucket '{name}' is available, and has no change feed; leave --until out, and name a backup"
         )),
         (Some(until_ms), Some(group)) if until_ms < group.first.date_ms() && is_trusted(group.first.date_ms()) => {
             let first = date(group.first.date_ms());

@@ -129,6 +129,11 @@ impl Piece {
         }
     }
 
+    /// The source text, if this is a library of functions.
+    pub fn library_text(&self) -> Option<&Bytes> {
+        if self.kind.is_none() { self.words.first() } else { None }
+    }
+
     /// Encodes the piece as `TORC.IMPORT` takes it.
     pub fn encode(&self) -> Bytes {
         let flags = u8::from(self.is_last) * IS_LAST + u8::from(self.has_changed) * HAS_CHANGED;

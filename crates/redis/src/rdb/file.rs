@@ -49,6 +49,8 @@ pub enum Found {
     ModuleData { type_name: String },
     /// The database that is selected at the start of the replication stream which follows this file.
     FirstDatabase(u64),
+    /// The file is that of a shard of a cluster. This comes for each slot that has keys.
+    Slot,
     /// A key or a write that Torc can't hold, or without a `database` a library. Pieces of it may have come, but no
     /// last one, and they may lack elements. `key` is empty if it is too long itself.
     Skipped {
@@ -127,13 +129,20 @@ fn read<E: From<Damage>>(
                     let why = "it is the start of an append-only file, and lacks the later writes; name its folder";
                     return Err(input.refusal(why).into());
                 }
+                if name == "slot-info" {
+                    visit(Found::Slot)?;
+                }
                 if let Some(first) = number::cursor(&value)
                     && name == "repl-stream-db"
                 {
                     visit(Found::FirstDatabase(first))?;
                 }
             }
-            opcode @ (KEY_METADATA | SLOT_SIZES | IDLE_TIME | FREQUENCY | SIZES) => skip(opcode, input)?,
+            SLOT_SIZES => {
+                input.skip_lengths(3)?;
+                visit(Found::Slot)?;
+            }
+            opcode @ (KEY_METADATA | IDLE_TIME | FREQUENCY | SIZES) => skip(opcode, input)?,
             values::MODULE => {
                 let key = input.string()?;
                 let type_name = foreign::skip_module(input)?;
@@ -230,7 +239,6 @@ fn skip(opcode: u8, input: &mut Input<impl Read>) -> Result<(), Damage> {
             (0..input.length()?).try_for_each(|_| input.skip_lengths(2))
         }
         KEY_METADATA => foreign::skip_key_metadata(input),
-        SLOT_SIZES => input.skip_lengths(3),
         SIZES => input.skip_lengths(2),
         IDLE_TIME => input.skip_lengths(1),
         _ => input.byte().map(drop),

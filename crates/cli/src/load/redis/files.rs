@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 use std::io::{self, BufRead, BufReader, Cursor, ErrorKind, Read};
 use std::path::{Path, PathBuf};
 
+use bytes::Bytes;
 use torc_redis::rdb::{self, Found};
+use torc_txn::slots::slot_of;
 use twox_hash::XxHash3_64;
 
 use super::aof::{self, MANIFEST_BYTES_MAX, Manifest};
@@ -24,6 +26,8 @@ const TRAILING_BYTES_MAX: u64 = 1 << 20;
 const DATABASES_NOTED_MAX: usize = 1_024;
 /// How many imports of slots are noted. A cluster runs at most one for each slot.
 const IMPORTS_NOTED_MAX: usize = 1 << 14;
+/// How many libraries are compared before the load. Any further one is compared when it is loaded.
+const LIBRARIES_NOTED_MAX: usize = 16;
 /// The length of RDB's magic number.
 const MAGIC_BYTES: u64 = 9;
 /// The note in a snapshot with which the single append-only file of Redis 6 begins.
@@ -44,6 +48,12 @@ pub struct Contents {
     pub has_writes: bool,
     /// Hashes of the names of the imports of slots that have begun and not ended.
     imports: BTreeSet<u64>,
+    /// The slots in which a snapshot has keys.
+    pub filled_slots: BTreeSet<u16>,
+    /// A snapshot says that a shard of a cluster has saved it.
+    pub is_of_shard: bool,
+    /// The texts of a snapshot's first libraries of functions.
+    pub libraries: Vec<Bytes>,
 }
 
 impl Contents {
@@ -181,9 +191,16 @@ impl Saved {
                 written.note_write(database, &translate(words), args);
                 return Ok(());
             }
-            if let Found::Key { database, piece, .. } = found
+            contents.is_of_shard |= matches!(found, Found::Slot);
+            if let Found::Library(piece) = &found
+                && contents.libraries.len() < LIBRARIES_NOTED_MAX
+            {
+                contents.libraries.extend(piece.library_text().cloned());
+            }
+            if let Found::Key { database, key, piece } = found
                 && args.wants(database)
             {
+                contents.filled_slots.insert(slot_of(&key));
                 contents.note(database);
                 progress.add(piece.is_last.into(), 0);
             }

@@ -4,12 +4,12 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use torc_redis::Reply;
+use torc_redis::{Piece, Reply};
 use twox_hash::XxHash3_128;
 
 use super::connection::{Command, command, error_in};
 use super::report::Report;
-use super::target::Target;
+use super::target::{Existing, Target};
 use super::translation::is;
 use crate::failure::Failure;
 
@@ -26,26 +26,71 @@ pub struct Libraries {
 
 impl Libraries {
     /// Returns true if the library has to be sent.
-    fn remember(&mut self, piece: &[u8]) -> bool {
-        self.imported.len() == REMEMBERED_MAX || self.imported.insert(XxHash3_128::oneshot(piece))
+    fn remember(&mut self, text: &[u8]) -> bool {
+        self.imported.len() == REMEMBERED_MAX || self.imported.insert(XxHash3_128::oneshot(text))
     }
 }
 
-/// Loads a library of a snapshot, given as an encoded piece.
-pub fn import(piece: &Bytes, target: &mut Target, report: &mut Report) -> Result<(), Failure> {
-    if !target.libraries.remember(piece) {
+/// Loads a library of a snapshot. Only `--replace` replaces one of the same name.
+pub fn import(piece: &Piece, target: &mut Target, report: &mut Report) -> Result<(), Failure> {
+    let text = piece.library_text().cloned().unwrap_or_default();
+    if !target.libraries.remember(&text) {
         return Ok(());
     }
-    let replies = everywhere(&command([&"TORC.IMPORT", &"", piece]), target, report)?;
+    // A snapshot has its libraries before its keys, so no key is written yet.
+    let takers = databases(target, report)?.into_iter();
+    check(&text, takers.map(|(database, _)| database), target)?;
+    let load = match target.existing {
+        Existing::Replace => command([&"FUNCTION", &"LOAD", &"REPLACE", &text]),
+        Existing::Compare | Existing::Merge => command([&"TORC.IMPORT", &"", &piece.encode()]),
+    };
+    let replies = everywhere(&load, target, report)?;
+    let is_kept = |reply: &Reply| *reply == Reply::flag(false);
     match replies.iter().find_map(error_in) {
         Some(error) => report.leave_out(b"a library of functions", &error),
-        None if replies.contains(&Reply::flag(true)) => report.libraries += 1,
-        None => {}
+        None => report.libraries += u64::from(!replies.iter().all(is_kept)),
     }
-    if replies.contains(&Reply::flag(false)) {
+    if target.existing == Existing::Merge && replies.iter().any(is_kept) {
         report.note("a library of functions that a bucket has already stays as it is".into());
     }
     Ok(())
+}
+
+/// Without a flag, fails if one of these databases has another library under the name of this one.
+pub fn check(text: &Bytes, databases: impl Iterator<Item = u64>, target: &mut Target) -> Result<(), Failure> {
+    if target.existing != Existing::Compare {
+        return Ok(());
+    }
+    for database in databases {
+        if has_namesake(
+            &target.ask_node(database, &command([&"FUNCTION", &"LIST", &"WITHCODE"]))?,
+            text,
+        ) {
+            let why = format!(
+                "{} has another library of functions already that begins with \"{}\"; --replace replaces it, and \
+                 --merge keeps it",
+                target.name_of(database),
+                first_line(text).escape_ascii()
+            );
+            return Err(Failure::local("not_empty", why));
+        }
+    }
+    Ok(())
+}
+
+fn has_namesake(listing: &Reply, text: &Bytes) -> bool {
+    match listing {
+        Reply::Array(parts) => parts.iter().any(|part| has_namesake(part, text)),
+        other => matches!(other, Reply::Bulk(found) if found != text && first_line(found) == first_line(text)),
+    }
+}
+
+/// The line that names a library.
+fn first_line(text: &[u8]) -> &[u8] {
+    text.split(|byte| *byte == b'\n')
+        .next()
+        .unwrap_or_default()
+        .trim_ascii()
 }
 
 /// Runs a FUNCTION command that may be repeated. Returns the error with which a bucket has refused it.
@@ -136,9 +181,7 @@ fn takers(target: &mut Target, report: &mut Report) -> Result<Vec<(u64, Bytes)>,
 /// A database's FUNCTION DUMP. Fails unless the user can load libraries into it.
 fn dump_of_taker(database: u64, target: &mut Target) -> Result<Bytes, Failure> {
     target.check([database].into())?;
-    // An empty piece is always refused, but for a missing grant first.
-    let trial = target.ask(database, &command([&"TORC.IMPORT", &"", &""]))?;
-    if let Some(error) = error_in(&trial).filter(|error| error.starts_with("NOPERM")) {
+    if let Some(error) = target.refusal_to_load(database)? {
         return Err(Failure::local("refused", error));
     }
     match target.ask(database, &command([&"FUNCTION", &"DUMP"]))? {

@@ -13,7 +13,7 @@ use super::connection::{Command, Connection, error_in, is_temporary};
 use super::libraries;
 use super::replay::Replay;
 use super::report::Report;
-use super::target::Target;
+use super::target::{Existing, Target};
 use super::translation::translate;
 use crate::failure::Failure;
 use crate::input::slot_order::SlotOrder;
@@ -85,7 +85,7 @@ pub fn load(
         match found {
             Found::Key { database, key, piece } => loading.add(database, key, &piece).map_err(Stop::Failed)?,
             Found::Library(piece) => {
-                libraries::import(&piece.encode(), loading.target, loading.report).map_err(Stop::Failed)?;
+                libraries::import(&piece, loading.target, loading.report).map_err(Stop::Failed)?;
             }
             Found::Foreign {
                 database,
@@ -96,7 +96,7 @@ pub fn load(
                     .report
                     .leave_out(&key, &format!("it has the type {type_name} of a module"));
             }
-            Found::Foreign { .. } => {}
+            Found::Foreign { .. } | Found::Slot => {}
             Found::ModuleData { type_name } => {
                 loading.report.note(format!(
                     "the module of the type {type_name} has settings, which stay behind"
@@ -250,6 +250,8 @@ impl Loading<'_> {
                 let why = format!("the bucket has the key \"{}\" already", key.escape_ascii());
                 return Err(Failure::local("not_empty", why));
             }
+            // The bucket was emptied, so this is a hash whose fields have all expired.
+            None if self.target.existing == Existing::Replace => self.report.expired += 1,
             None => self.report.kept += 1,
         }
         self.progress.add(1, 1);

@@ -29,7 +29,19 @@ const TRY_AGAIN_AFTER: Duration = Duration::from_millis(200);
 const HOLD: Duration = Duration::from_secs(120);
 const RENEW_AFTER: Duration = Duration::from_secs(5);
 
+/// What a load does about the keys that the target has.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Existing {
+    /// It fails unless they equal the source's.
+    Compare,
+    /// `--replace`: it deletes them first.
+    Replace,
+    /// `--merge`: they stay.
+    Merge,
+}
+
 pub struct Target {
+    pub existing: Existing,
     /// Writes are applied after the snapshot: a server's with `--follow`, or those of an append-only file.
     pub follows: bool,
     /// `--keep-going`: a write that can't be applied is left out.
@@ -50,7 +62,7 @@ pub struct Target {
     connection: Option<(Connection, Option<u64>)>,
     /// The databases whose buckets `begin` has prepared for writing.
     used: BTreeSet<u64>,
-    /// Those of `used` whose buckets had keys before. Known only if writes follow.
+    /// Those of `used` whose buckets have keys that `--merge` keeps. Known only if writes follow.
     shared: BTreeSet<u64>,
     /// When the hold on expiry was last renewed.
     held_at: Instant,
@@ -94,6 +106,11 @@ impl Target {
         }
         let run = secrets::draw().map_err(|error| Failure::local("no_randomness", error.to_string()))?;
         Ok(Self {
+            existing: match (args.replace, args.merge) {
+                (true, _) => Existing::Replace,
+                (_, true) => Existing::Merge,
+                _ => Existing::Compare,
+            },
             follows: args.follow,
             keeps_going: args.keep_going,
             database_count: DATABASES_MAX.into(),
@@ -120,7 +137,12 @@ impl Target {
         self.used.iter().copied().collect()
     }
 
-    /// True if the database's bucket had keys before this load.
+    /// What messages call a database's bucket.
+    pub fn name_of(&self, database: u64) -> String {
+        (self.bucket.as_ref()).map_or(format!("database {database}"), |name| format!("bucket '{name}'"))
+    }
+
+    /// True if the database's bucket has keys from before this load.
     pub fn is_shared(&self, database: u64) -> bool {
         self.shared.contains(&database)
     }
@@ -180,18 +202,12 @@ impl Target {
         )
     }
 
-    /// Fails unless the buckets of these databases are empty.
-    pub fn check_empty(&mut self, databases: &BTreeSet<u64>) -> Result<(), Failure> {
-        for database in databases {
-            if self.has_keys(*database)? {
-                let why = format!(
-                    "the bucket for database {database} has keys, and the writes of an append-only file are right only \
-                     in an empty one"
-                );
-                return Err(Failure::local("not_empty", why));
-            }
-        }
-        Ok(())
+    /// Why the user can't load into a database: its bucket is available, or a grant is missing.
+    pub fn refusal_to_load(&mut self, database: u64) -> Result<Option<String>, Failure> {
+        // An empty piece is always refused, but for those reasons first.
+        let trial = command([&"TORC.IMPORT", &"", &""]);
+        let reply = self.attempts(database, |connection| ask(connection, &trial))?;
+        Ok(error_in(&reply).filter(|error| error.starts_with("NOPERM") || error.starts_with("WRONGMODE")))
     }
 
     fn has_keys(&mut self, database: u64) -> Result<bool, Failure> {
@@ -206,6 +222,11 @@ impl Target {
         if let Some(rehearsal) = self.rehearsal_of(database)? {
             return Ok(rehearsal.run(database, command));
         }
+        self.ask_node(database, command)
+    }
+
+    /// [`Self::ask`] for a command that only reads, and needs the real bucket even in a rehearsal.
+    pub fn ask_node(&mut self, database: u64, command: &Command) -> Result<Reply, Failure> {
         self.keep_holding()?;
         self.attempts(database, |connection| ask(connection, command))
     }
@@ -222,13 +243,10 @@ impl Target {
         if self.rehearsal.as_ref().is_none_or(|rehearsal| rehearsal.has(database)) {
             return Ok(self.rehearsal.as_mut());
         }
-        let mut ask_node = |words: Command| self.attempts(database, |connection| ask(connection, &words));
-        // An empty piece is always refused, but for a missing grant first.
-        let trial = ask_node(command([&"TORC.IMPORT", &"", &""]))?;
-        if let Some(error) = error_in(&trial).filter(|error| error.starts_with("NOPERM")) {
-            return Err(Failure::local("refused", error));
+        if let Some(why) = self.refusal_to_load(database)? {
+            return Err(Failure::local("refused", why));
         }
-        let setting = ask_node(command([&"CONFIG", &"GET", &"proto-max-bulk-len"]))?;
+        let setting = self.ask_node(database, &command([&"CONFIG", &"GET", &"proto-max-bulk-len"]))?;
         if let Reply::Array(pair) = &setting
             && let [_, Reply::Bulk(digits)] = &pair[..]
             && let Some(value_bytes_max) = number::cursor(digits).and_then(|bytes| bytes.try_into().ok())
@@ -267,7 +285,7 @@ impl Target {
         self.check(all)?;
         self.used.insert(database);
         if self.follows {
-            if self.has_keys(database)? {
+            if self.existing == Existing::Merge && self.has_keys(database)? {
                 self.shared.insert(database);
             }
             self.hold(database, HOLD)?;
@@ -304,7 +322,7 @@ impl Target {
     }
 
     /// After a failure the claims are forgotten and not released: the other load has yet to see them.
-    fn renew_claims(&mut self) -> Result<(), Failure> {
+    pub fn renew_claims(&mut self) -> Result<(), Failure> {
         if let Some(claims) = self.claims.take() {
             let renewed = self.attempts(claims.database, |connection| claims.renew(HOLD, connection))?;
             renewed.map_err(|why| Failure::local("refused", why))?;
@@ -322,15 +340,21 @@ impl Target {
             None => true,
         };
         if self.follows {
-            for database in self.used() {
-                if is_last {
-                    self.hold(database, Duration::ZERO)?;
-                }
-                let delete = command([&"DEL", &self.marker]);
-                self.attempts(database, |connection| ask(connection, &delete))?;
+            if is_last {
+                (self.used().into_iter()).try_for_each(|database| self.hold(database, Duration::ZERO))?;
             }
+            self.delete_marker()?;
         }
         renewed
+    }
+
+    /// Deletes the key `marker` in each bucket.
+    pub fn delete_marker(&mut self) -> Result<(), Failure> {
+        let delete = command([&"DEL", &self.marker]);
+        for database in self.used() {
+            self.attempts(database, |connection| ask(connection, &delete))?;
+        }
+        Ok(())
     }
 
     fn hold(&mut self, database: u64, time: Duration) -> Result<(), Failure> {

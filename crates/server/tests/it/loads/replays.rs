@@ -193,6 +193,13 @@ fn a_snapshot_of_valkey_may_be_compressed_and_have_writes_between_its_keys() {
     for file in [&plain, &zstd, &lz4] {
         assert_eq!(check_and_load(&cluster, "dump.rdb", file), Ok(()));
         holds(&cluster, "MGET a b -> 2 6\nDBSIZE -> 2");
+        let path = cluster.dir.path().join("dump.rdb");
+        cluster[0].database(1).call("SET own 1");
+        done(&torc(
+            &cluster,
+            &["load", "strong", path.to_str().expect("text"), "--replace", "--check"],
+        ));
+        holds(&cluster, "DBSIZE -> 3");
         assert!(
             check_and_load(&cluster, "dump.rdb", &file[..file.len() - 9]).is_err_and(|said| said.contains("damaged"))
         );
