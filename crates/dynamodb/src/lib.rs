@@ -37,6 +37,7 @@ pub use dispatch::language::DynamoDb;
 pub use dispatch::memory::InMemory;
 pub use dispatch::operations::{Operation, RequestPlan};
 pub use dispatch::response::Response;
+pub use dispatch::snapshot::SelectedTables;
 pub use protocol::caller::{Access, Attempt, Caller, Need, TableNames};
 pub use protocol::error::{Error, ErrorKind, Result};
 pub use protocol::table_names::is_table_name;

@@ -132,6 +132,7 @@ fn samples(held: LockHandle) -> Vec<Request> {
         Request::LockInQueue { wanted, reads: Reads::default(), position, queues: true },
         Request::Leave(Rank::default()),
         Request::Follow { after: 7, revision_min: 9 },
+        Request::RecordsBefore { first: 0, from: names::ROOT, end: names::STAMP },
     ];
     all
 }

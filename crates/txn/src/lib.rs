@@ -30,6 +30,7 @@ mod tests;
 mod tx;
 
 pub use database::Database;
+pub use database::frozen::FrozenGroup;
 pub use database::languages::Languages;
 pub use database::memory::Memory;
 pub use database::status::Contents;

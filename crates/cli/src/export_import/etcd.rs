@@ -85,7 +85,8 @@ impl Source {
         match (self.snapshot).copy(&self.bucket, true, session, &mut drop, before_anything) {
             Err(why) if why.error["error"] == "precondition_failed" => {
                 note(&format!(
-                    "note: the etcd bucket '{}' has been written to, so its keys are skipped; to import them, drop it",
+                    "note: the etcd bucket '{}' has been written to, so its keys are skipped; import its file into a \
+                     new etcd bucket, or drop this one if you need none of its keys",
                     self.bucket
                 ));
                 Ok(false)

@@ -24,8 +24,11 @@ use super::lines::{Content, Line};
 use super::output::{Output, misleading_directory, misleading_name};
 use super::pieces::Pieces;
 use super::proof::{self, NO_RECORDS, Prover, Sum};
+use super::revisions::UNTOLD_MAX;
 use super::settings::Settings;
+use super::snapshot::{NO_SNAPSHOT, Snapshot};
 use super::sources::buckets_in;
+use super::tables::export::Tables;
 use super::{etcd, tables};
 use crate::client::paths::bucket_path;
 use crate::client::percent;
@@ -106,6 +109,8 @@ pub fn run(args: &ExportArgs, session: &mut Session) -> Result<(), Failure> {
     }
     let mut progress = ProgressMeter::new("exported", None);
     let mut missing = Vec::new();
+    let mut all_tables = None;
+    let mut lacks_snapshot = false;
     let mut formatters = WorkerPool::start(session, |_, part| Ok(lines(&part)))?;
     let has_files = args.output.is_some() || args.all.is_some();
     let mut directory = args
@@ -143,7 +148,7 @@ pub fn run(args: &ExportArgs, session: &mut Session) -> Result<(), Failure> {
             Some(directory) => directory.settings.tables.get(&bucket).map(String::as_str),
             None => dynamodb::named_by(&bucket),
         };
-        let count = |items| {
+        let mut count = |items| {
             progress.add(items, 0);
             // This fails if a signal has come, which ends the export.
             formatters.discard()
@@ -152,10 +157,30 @@ pub fn run(args: &ExportArgs, session: &mut Session) -> Result<(), Failure> {
             Some(table) => {
                 let beside = if output.path().is_some() { path } else { None };
                 let schema = args.table.clone().or(beside.as_deref().map(tables::schema_beside));
-                tables::export::write(table, output, schema, session, count)
+                // All tables share one snapshot, since a transaction may write several. If that fails, as it does if one
+                // table has lost a record, the others are saved one by one.
+                if let Some(directory) = directory.as_ref().filter(|_| all_tables.is_none()) {
+                    let names = directory.settings.tables.values().map(String::as_str);
+                    all_tables = Some(match Tables::fetch(TABLES_BUCKET, names, session, || count(0)) {
+                        Err(why) if is_fatal(&why) => return Err(why),
+                        fetched => fetched,
+                    });
+                }
+                let mut one_table = None;
+                let fetched = match &mut all_tables {
+                    Some(Ok(all)) => Ok(all),
+                    _ => Tables::fetch(&bucket, [table], session, || count(0)).map(|one| one_table.insert(one)),
+                };
+                fetched.and_then(|fetched| {
+                    lacks_snapshot |= !fetched.has_snapshot();
+                    tables::export::write(table, fetched, output, schema, session, count)
+                })
             }
             None if is_etcd => etcd::write(&bucket, output, session, count),
-            None => write_bucket(&bucket, args, output, session, &mut formatters, &mut progress),
+            None => BucketSource::open(&bucket, session, || count(0)).and_then(|source| {
+                lacks_snapshot |= matches!(source, BucketSource::Pages { is_consistent: true });
+                write_bucket(&bucket, source, args, output, session, &mut formatters, &mut progress)
+            }),
         };
         match written {
             Ok(sum) => {
@@ -164,11 +189,23 @@ pub fn run(args: &ExportArgs, session: &mut Session) -> Result<(), Failure> {
                     directory.write_lists().map_err(unwritable)?;
                 }
             }
-            Err(why) if why.error["error"] == "interrupted" || why.error["error"] == "unwritable" => return Err(why),
+            Err(why) if is_fatal(&why) => return Err(why),
             Err(why) => {
                 formatters.discard()?;
                 missing.push((bucket, why));
             }
+        }
+    }
+    if let Some(Err(why)) = all_tables
+        && !missing.iter().any(|(bucket, _)| dynamodb::named_by(bucket).is_some())
+    {
+        let why = why.reworded(|why| format!("each table has its file, but not all are of one moment. {why}"));
+        missing.push((TABLES_BUCKET.to_owned(), why));
+    }
+    if lacks_snapshot {
+        warnings.push(NO_SNAPSHOT.into());
+        if !session.json {
+            note(&format!("warning: {NO_SNAPSHOT}"));
         }
     }
     if !missing.is_empty() {
@@ -194,8 +231,36 @@ pub fn run(args: &ExportArgs, session: &mut Session) -> Result<(), Failure> {
     Ok(())
 }
 
+/// True for a failure that ends the export of all buckets.
+fn is_fatal(why: &Failure) -> bool {
+    why.error["error"] == "interrupted" || why.error["error"] == "unwritable"
+}
+
+/// Where the records of a bucket are read.
+enum BucketSource {
+    Snapshot(Snapshot),
+    /// The bucket itself. It is available, or the node is of a release without snapshots.
+    Pages {
+        is_consistent: bool,
+    },
+}
+
+impl BucketSource {
+    fn open(
+        bucket: &str,
+        session: &mut Session,
+        after_part: impl FnMut() -> Result<(), Failure>,
+    ) -> Result<Self, Failure> {
+        let is_consistent = session.read::<BucketView>(&bucket_path(bucket))?.mode == BucketMode::Consistent;
+        let snapshot = is_consistent.then(|| Snapshot::fetch(bucket, session, after_part));
+        let snapshot = snapshot.transpose().map_err(|why| in_own_words(why, true))?.flatten();
+        Ok(snapshot.map_or(Self::Pages { is_consistent }, Self::Snapshot))
+    }
+}
+
 fn write_bucket(
     bucket: &str,
+    source: BucketSource,
     args: &ExportArgs,
     mut output: Output,
     session: &mut Session,
@@ -203,18 +268,52 @@ fn write_bucket(
     progress: &mut ProgressMeter,
 ) -> Result<Sum, Failure> {
     let mut prover = Prover::default();
-    copy(bucket, &args.r, session, formatters, |lines| {
-        let lines = lines?;
-        let mut text = Vec::new();
+    let mut write = |mut text: Vec<u8>, lines: Lines| {
         for (line, digest) in &lines {
             prover.push(line, *digest, &mut text);
         }
         progress.add(lines.len() as u64, 0);
         output.write(&text).map_err(unwritable)
-    })?;
+    };
+    let mut has_revision_line = false;
+    match source {
+        BucketSource::Pages { is_consistent } => {
+            copy(bucket, is_consistent, &args.r, session, formatters, |lines| {
+                write(Vec::new(), lines?)
+            })?;
+        }
+        BucketSource::Snapshot(mut snapshot) => {
+            let mut untold = Some(snapshot.moment.revision);
+            // The line that must precede the first record, whose key has this revision.
+            let mut opening = |first: u64| {
+                let revision = untold
+                    .take()
+                    .filter(|revision| revision.saturating_sub(first) > UNTOLD_MAX);
+                has_revision_line |= revision.is_some();
+                revision.map(proof::revision_line).unwrap_or_default().into_bytes()
+            };
+            snapshot.pieces(|pieces| {
+                let first = pieces.first().and_then(|(_, piece)| Piece::decode(piece));
+                let text = first.map(|first| opening(first.stamp)).unwrap_or_default();
+                let items = pieces.iter().map(|(key, piece)| Item {
+                    key: percent::encode(key),
+                    sort: String::new(),
+                    record: STANDARD.encode(piece),
+                });
+                let part = Part {
+                    items: items.collect(),
+                    is_consistent: true,
+                };
+                write(text, lines(&part)?)?;
+                // This fails if a signal has come, which ends the export.
+                formatters.discard()
+            })?;
+            write(opening(0), Lines::new())?;
+        }
+    }
     let (last_line, sum) = prover.finish();
     // An empty export gets a line that says so. With `--all`, the manifest does that.
-    let needs_mark = sum.records == 0 && args.all.is_none();
+    let needs_mark = sum.records == 0 && args.all.is_none() && !has_revision_line;
     let written = output.write(if needs_mark { NO_RECORDS.as_bytes() } else { &last_line });
     written.and_then(|()| output.finish()).map(|()| sum).map_err(unwritable)
 }
@@ -255,6 +354,11 @@ impl<'a> Directory<'a> {
                 unlisted = Some(why.reworded(|why| format!("its tables can't be listed. {why}")));
                 [(TABLES_BUCKET.to_owned(), String::new())].into()
             });
+            // A user who may read only some tables does not see this quota.
+            settings.tables_requests_max = match session.json_of(&bucket_path(TABLES_BUCKET)) {
+                Err(why) if why.error["error"] == "forbidden" || why.error["error"] == "no_such_bucket" => None,
+                view => view?["requests_max"].as_u64(),
+            };
         }
         let made = DirBuilder::new().recursive(true).mode(0o700).create(path);
         made.map_err(unwritable)?;
@@ -306,12 +410,12 @@ impl<'a> Directory<'a> {
 /// not be in it.
 fn copy(
     bucket: &str,
+    is_consistent: bool,
     r: &str,
     session: &mut Session,
     formatters: &mut Formatters,
     mut write: impl FnMut(Result<Lines, Failure>) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
-    let is_consistent = session.read::<BucketView>(&bucket_path(bucket))?.mode == BucketMode::Consistent;
     let mut last_key = String::new();
     let mut pieces = Pieces::default();
     each_page(

@@ -25,6 +25,7 @@ use torc_txn::slots::slot_of;
 use super::conversion::Conversion;
 use super::lines::Entry;
 use super::pieces::Pieces;
+use super::revisions::Raiser;
 use super::sources::{self, Doubts, Source, Sources};
 use super::tables;
 use super::tables::source::Source as TableSource;
@@ -127,6 +128,7 @@ struct Import {
     skipped: u64,
     /// One of the buckets so far is available.
     has_available: bool,
+    has_siblings: bool,
     /// Large keys that lack their last piece.
     unfinished: Vec<String>,
 }
@@ -141,6 +143,7 @@ pub fn run(args: &ImportArgs, session: &mut Session) -> Result<(), Failure> {
         buckets: sources,
         tables: of_tables,
         etcd: mut of_etcd,
+        tables_requests_max,
     } = match &args.all {
         Some(dir) => sources::of_directory(dir, &mut doubts, session)?,
         None if schema.is_some() || dynamodb::named_by(bucket).is_some() => {
@@ -168,6 +171,7 @@ pub fn run(args: &ImportArgs, session: &mut Session) -> Result<(), Failure> {
         batch_bytes: 0,
         skipped: 0,
         has_available: false,
+        has_siblings: false,
         unfinished: Vec::new(),
     };
     for source in &sources {
@@ -180,7 +184,10 @@ pub fn run(args: &ImportArgs, session: &mut Session) -> Result<(), Failure> {
         import.send(source, &target, session)?;
     }
     import.wait()?;
-    tables::import::send(&of_tables, session, |merged| import.count(merged))?;
+    let sent = tables::import::send(&of_tables, session, |merged| import.count(merged));
+    // Quotas come last, since they would refuse items. They come after a failure too: the next import finds the tables,
+    // and leaves their settings alone.
+    sent.and(tables::import::limit(&of_tables, tables_requests_max, session))?;
     for (source, is_wanted) in of_etcd.iter_mut().zip(wanted) {
         if is_wanted {
             let added = &mut |is_added| import.count(Some(Merged::of_one(is_added)));
@@ -201,8 +208,14 @@ pub fn run(args: &ImportArgs, session: &mut Session) -> Result<(), Failure> {
         }
         return Ok(());
     }
+    if import.has_siblings && is_before_0_6(session) {
+        note(
+            "warning: the node runs a release before 0.6.0, so in a bucket with siblings, keys that were deleted \
+             lately are not back; import again at an upgraded node",
+        );
+    }
     if import.has_available && import.skipped == 0 && !session.json {
-        note("what is newer there has stayed; in a bucket with siblings, so has what was deleted lately");
+        note("what is newer there has stayed");
     }
     report(records, import.skipped, &import.unfinished, session.json)
 }
@@ -214,6 +227,9 @@ impl Import {
         let view = buckets::read(&source.bucket, session).ok();
         let is_available = view.as_ref().is_some_and(|view| view.mode == BucketMode::Available);
         self.has_available |= is_available;
+        self.has_siblings |= source.bucket_kind == "siblings";
+        let is_consistent = view.is_some() && !is_available;
+        let mut raiser = Raiser::default();
         let mut order = SlotOrder::new(is_available || view.is_some_and(|view| view.groups.is_some()));
         // `existing` is a large key whose first piece the node has skipped, as it does if the key exists. Its further
         // pieces are not sent.
@@ -221,6 +237,9 @@ impl Import {
         let mut existing = None;
         let mut conversion = Conversion::new();
         while let Some(entry) = conversion.next(&mut reader).map_err(|flaw| self.broken_off(flaw))? {
+            if let Some(told) = reader.revision.filter(|_| !is_available) {
+                raiser.cover(told, &source.bucket, session)?;
+            }
             if let folded @ 1.. = conversion.take_folded() {
                 self.progress.add(0, folded);
             }
@@ -258,10 +277,15 @@ impl Import {
             order.push(slot, entry.bytes(), entry);
             std::iter::from_fn(|| order.overflow()).try_for_each(|entry| self.add(entry, target))?;
         }
+        let told = reader.revision.unwrap_or(0);
         if source.records.is_none() {
             source
                 .judge(reader, &mut self.doubts)
                 .map_err(|flaw| self.broken_off(flaw))?;
+        }
+        // A bucket of locks may have given many tokens, and have no key.
+        if is_consistent && conversion.records == 0 {
+            raiser.cover(told, &source.bucket, session)?;
         }
         std::iter::from_fn(|| order.pop()).try_for_each(|entry| self.add(entry, target))?;
         self.flush(target)?;
@@ -318,6 +342,19 @@ impl Import {
             records => flaw.reworded(|why| format!("{records} records were merged, and then: {why}")),
         }
     }
+}
+
+/// True if the node lacks a route of release 0.6.0. Its version takes a grant that an import does not need.
+fn is_before_0_6(session: &mut Session) -> bool {
+    let answer = session.call(
+        Intent::Read,
+        Method::GET,
+        "/v1/snapshot/default",
+        &[],
+        bytes::Bytes::new(),
+        &[404, 405],
+    );
+    answer.is_ok_and(|answer| answer.status == 404)
 }
 
 /// Whether the batch is to be sent before `next` is added. Batches run concurrently, and of the lines of one key the

@@ -177,6 +177,8 @@ pub struct Reader<R> {
     pub gap: Option<String>,
     /// How many records of a partial import have a sort key that the bucket can't hold.
     pub left_out: u64,
+    /// The highest revision of a consistent bucket that the lines so far have told.
+    pub revision: Option<u64>,
 }
 
 impl<R: Read> Reader<R> {
@@ -190,6 +192,7 @@ impl<R: Read> Reader<R> {
             verifier: Verifier::default(),
             gap: None,
             left_out: 0,
+            revision: None,
         }
     }
 
@@ -246,8 +249,11 @@ impl<R: Read> Reader<R> {
     }
 
     fn entry(&mut self, line: Line<'_>) -> Result<Option<Entry>, Failure> {
-        // The export of an empty bucket is one line without a record.
+        // The export of an empty bucket is one line without a record, and so is a bucket's revision.
         if line.line == Some(0) && line.key.is_none() && line.record.is_none() {
+            let revision = line.check.as_deref().map(|revision| u64::from_str_radix(revision, 16));
+            let revision = revision.transpose().map_err(|_| self.bad("its `check` is no number"))?;
+            self.revision = self.revision.max(revision);
             return self.verify(&line, None).map(|()| None);
         }
         let key = self.name("key", line.key.as_deref())?;
@@ -263,6 +269,9 @@ impl<R: Read> Reader<R> {
             )));
         }
         self.verify(&line, Some(proof::digest(&key, &sort, encoded)))?;
+        if let Content::Piece(piece) = &content {
+            self.revision = self.revision.max(Some(piece.stamp));
+        }
         let mut entry = Entry {
             number: self.number,
             key,

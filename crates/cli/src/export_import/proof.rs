@@ -12,6 +12,12 @@ use twox_hash::XxHash3_64;
 /// The only line in the export of an empty bucket. An empty file could not be told from an export that was lost.
 pub const NO_RECORDS: &str = "{\"line\":0,\"end\":true}\n";
 
+/// A first line that tells a consistent bucket's revision. Earlier releases take it for the export of an empty bucket,
+/// and would refuse a field of another name.
+pub fn revision_line(revision: u64) -> String {
+    format!("{{\"line\":0,\"check\":\"{revision:016x}\",\"end\":true}}\n")
+}
+
 /// The count of a file's records and the end of their hash chain. A manifest keeps one for each file.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "Written", into = "Written")]

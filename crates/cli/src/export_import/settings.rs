@@ -42,6 +42,9 @@ pub struct Settings {
     /// The names of DynamoDB's tables, by the stems of their files.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub tables: BTreeMap<String, String>,
+    /// The quota of all tables together.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tables_requests_max: Option<u64>,
     /// The cluster may have DynamoDB tables that the user may see. Only the leader of the bucket that holds all tables
     /// knows for sure.
     #[serde(skip)]

@@ -28,6 +28,8 @@ pub struct Sources {
     pub buckets: Vec<Source>,
     pub tables: Vec<TableSource>,
     pub etcd: Vec<etcd::Source>,
+    /// The quota of all tables together, if the import makes the cluster's first tables.
+    pub tables_requests_max: Option<u64>,
 }
 
 /// What to read into a bucket.
@@ -38,7 +40,7 @@ pub struct Source {
     pub origin: String,
     /// How many records it has; `None` for a pipe, which is checked only as it is imported.
     pub records: Option<u64>,
-    bucket_kind: String,
+    pub bucket_kind: String,
     file: File,
     /// The count and hash that the manifest of its directory lists for the file.
     listed: Option<Sum>,
@@ -310,6 +312,7 @@ fn checked(
         buckets: sources,
         tables,
         etcd,
+        tables_requests_max: then.and_then(|then| then.tables_requests_max.filter(|_| !now.may_have_tables)),
     })
 }
 
@@ -336,8 +339,8 @@ fn snapshots_in(
         }
         if now.kind_of(&bucket).is_some() && !now.is_etcd(&bucket) {
             let text = format!(
-                "bucket '{bucket}' serves etcd's API in the export, and not here; drop it, or move its file away and \
-                 give --partial"
+                "bucket '{bucket}' serves etcd's API in the export, and not here; move its file away and give \
+                 --partial, and then import that file into a new bucket of `torc bucket create NAME --api etcd`"
             );
             return Err(Failure::local("bad_request", text));
         }

@@ -145,13 +145,20 @@ impl Rights {
         if allows(self, Need::Monitor).is_ok() {
             return None;
         }
-        let grants = if let Self::Granted(grants) = self {
-            &grants[..]
-        } else {
-            &[]
-        };
-        let tables = grants.iter().filter_map(|grant| grant.buckets()?.below(TABLE_PREFIX));
-        Some(tables.collect())
+        Some(self.readable_tables())
+    }
+
+    /// The tables that the client may read: each a name, and whether that is a prefix.
+    #[must_use]
+    pub fn readable_tables(&self) -> Vec<(&str, bool)> {
+        match self {
+            _ if allows(self, Need::Admin).is_ok() => vec![("", true)],
+            Self::Granted(grants) => {
+                let tables = grants.iter().filter_map(|grant| grant.buckets()?.below(TABLE_PREFIX));
+                tables.collect()
+            }
+            Self::Unauthenticated | Self::Open | Self::Anonymous => Vec::new(),
+        }
     }
 }
 

@@ -46,6 +46,37 @@ fn the_records_of_a_partition_share_a_commit_and_what_was_deleted_comes_back() {
     assert_eq!(cluster.get(node, REDIS, "k7").siblings.len(), 1);
 }
 
+/// The tombstone covered the imported dots, so the import succeeded and the key stayed deleted.
+#[test]
+fn deleted_siblings_come_back_once_and_a_newer_value_stays() {
+    let mut cluster = Cluster::new(5);
+    let node = cluster.names[0];
+    cluster.run_for_ms(10_000);
+    cluster.put(node, DEFAULT, "cart", "bread", None);
+    cluster.put(node, DEFAULT, "cart", "tea", None);
+    let name = cluster.name(DEFAULT, "cart");
+    let record = cluster.disks.values().find_map(|disk| disk.records.get(&name));
+    let records = vec![(target(DEFAULT, "cart"), Record::clone(record.unwrap()))];
+    let values_after_import = |cluster: &mut Cluster, node| {
+        let outcome = cluster.ask(node, import(records.clone()));
+        assert!(matches!(outcome, Outcome::Written(_)), "{outcome:?}");
+        let found = cluster.get(node, DEFAULT, "cart");
+        assert_eq!(found.tombstones, 0);
+        Vec::from_iter(found.siblings.iter().map(|sibling| sibling.value.data.clone()))
+    };
+    // Two of the nodes are no replicas of the key.
+    for node in cluster.names.clone() {
+        cluster.ask(node, delete(DEFAULT, "cart", PutContext::Blind));
+        assert!(cluster.get(node, DEFAULT, "cart").siblings.is_empty());
+        for _ in 0..2 {
+            assert_eq!(values_after_import(&mut cluster, node), ["bread", "tea"]);
+        }
+    }
+    let context = cluster.get(node, DEFAULT, "cart").context;
+    cluster.put(node, DEFAULT, "cart", "milk", context);
+    assert_eq!(values_after_import(&mut cluster, node), ["milk"]);
+}
+
 #[test]
 fn a_hidden_bucket_takes_records_without_a_read() {
     let mut buckets = Bucket::initial();

@@ -8,4 +8,5 @@ pub(crate) mod language;
 pub(crate) mod memory;
 pub(crate) mod operations;
 pub(crate) mod response;
+pub(crate) mod snapshot;
 mod unsupported;

@@ -10,6 +10,7 @@ use http::{HeaderMap, Method};
 use torc_core::access::{Denied, KeyId, Need, Permit, Rights, Secret, allows};
 use torc_core::base::short_key::ShortKey;
 use torc_core::cluster::UPGRADE_MARKER;
+use torc_core::model::bucket::TABLES_BUCKET;
 
 use crate::http::encoding::percent;
 use crate::http::reply::problem::{Code, Problem};
@@ -85,7 +86,7 @@ pub fn admit(method: &Method, target: &str, rights: &Rights) -> Result<Admitted,
         (_, Need::Nothing) => Admitted::Probe,
         // Imports are not audited, because one import is a request for every few records.
         (Endpoint::ImportRecord | Endpoint::ImportRecords | Endpoint::LoadEtcd, _) => Admitted::Ordinary,
-        (Endpoint::ExportRecords | Endpoint::ExportRecord | Endpoint::DumpEtcd, _)
+        (Endpoint::ExportRecords | Endpoint::ExportRecord | Endpoint::DumpEtcd | Endpoint::ReadSnapshot, _)
         | (_, Need::Manage(_) | Need::Admin | Need::Security) => Admitted::Audited,
         _ => Admitted::Ordinary,
     })
@@ -155,7 +156,9 @@ fn need<'a>(endpoint: Endpoint, bucket: &'a str, query: &str, rights: &Rights) -
         // An index has the grants of its table.
         E::ShowBucket => Need::Read(bucket.split_once('/').map_or(bucket, |(table, _)| table)),
         E::GetValue | E::ListSortKeys | E::ListKeys | E::Inspect | E::Watch => Need::Read(bucket),
-        E::ExportRecords | E::ExportRecord | E::DumpEtcd => Need::Read(bucket),
+        // The snapshot has only the tables that the client may read.
+        E::ReadSnapshot if bucket == TABLES_BUCKET && !rights.readable_tables().is_empty() => Need::Key,
+        E::ExportRecords | E::ExportRecord | E::DumpEtcd | E::ReadSnapshot => Need::Read(bucket),
         // Each command is checked too, as at the Redis port.
         E::Redis => Need::Read(bucket),
         E::PutValue | E::DeleteValue | E::AcquireLock | E::RenewLock | E::ReleaseLock => Need::Write(bucket),
@@ -165,6 +168,7 @@ fn need<'a>(endpoint: Endpoint, bucket: &'a str, query: &str, rights: &Rights) -
         E::PutBucket | E::DropBucket if bucket == UPGRADE_MARKER => Need::Admin,
         E::HoldUpgrade | E::FinalizeUpgrade => Need::Admin,
         E::ImportRecord | E::ImportRecords | E::LoadEtcd | E::PutBucket | E::DropBucket => Need::Manage(bucket),
+        E::RaiseRevision => Need::Manage(bucket),
         E::Healthz | E::Readyz | E::Metrics | E::Status | E::ShowSecurity | E::ShowPace(_) => Need::Monitor,
         E::Cluster
         | E::MayStop

@@ -24,7 +24,7 @@ use crate::http::admin::security::SecurityRequest;
 use crate::http::api::{FaultSet, SAMPLES_MAX};
 use crate::http::data::redis::{self, RedisCommands};
 use crate::http::data::rendering::Planned;
-use crate::http::data::{available, batch, consistent, import};
+use crate::http::data::{available, batch, consistent, import, snapshot};
 use crate::http::encoding::names::is_of_table;
 use crate::http::encoding::percent;
 use crate::http::reply::problem::{Code, Problem, needs_agreement, value_too_large};
@@ -292,6 +292,8 @@ fn dispatch(
         Endpoint::ExportRecord => Route::Command(available::export(bucket, key, query, &request)?),
         Endpoint::ImportRecord => Route::Command(available::import(bucket, key, query, &request)?),
         Endpoint::ImportRecords => Route::Command(import::plan(bucket, &query, &request)?),
+        Endpoint::ReadSnapshot => Route::Command(snapshot::read(bucket, &query, &request)?),
+        Endpoint::RaiseRevision => Route::Command(snapshot::raise(bucket, &query, &request)?),
         Endpoint::AcquireLock | Endpoint::RenewLock | Endpoint::ReleaseLock => {
             return Err(needs_agreement("a lock", &*request.bucket(bucket)?));
         }

@@ -40,7 +40,7 @@ pub struct Piece {
     /// The key was written after its first piece was read.
     pub has_changed: bool,
     /// The key's revision at its first piece. It tells the pieces of different exports apart.
-    pub(crate) stamp: u64,
+    pub stamp: u64,
     /// When the key expires, in milliseconds since 1970; 0 for never.
     pub expires_ms: u64,
     /// The words are in the extended form, which can also hold expiring fields and the history and groups of a stream.

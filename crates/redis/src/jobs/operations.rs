@@ -5,12 +5,19 @@
 //! handlers are in `commands/kv/` and `commands/backup/`.
 
 use bytes::Bytes;
+use torc_txn::feed::Keys;
 use torc_txn::kv::{Found, Listing, Value, Write, Written};
 use torc_txn::slots::tag_of;
 use torc_txn::{ChangeCursor, Job, Replies};
 
+use crate::commands::scripts::libraries::LIBRARIES;
 use crate::jobs::encoding::JobBuilder;
 use crate::protocol::reply::{RedisReplies, Reply};
+
+/// The records that [`Operation::Export`] reads.
+pub const EXPORTED: Keys = Keys {
+    lasting_space: LIBRARIES,
+};
 
 /// An operation. The doc of each variant ends with the type of its result.
 #[derive(Clone, Copy, Debug)]

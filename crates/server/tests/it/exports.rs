@@ -1,5 +1,8 @@
 //! Out of one cluster and into another: dots, contexts and expiry stay as they were.
 
+mod moments;
+mod tables;
+
 use std::fs;
 use std::path::Path;
 use std::process::{Command, Stdio};

@@ -3,7 +3,7 @@
 //!
 //! A *mark*, a consistent point in the bucket's history, costs a transaction over all slots, so watchers make none. A
 //! read merges the groups' feeds by revision, and returns the revisions that all groups have *closed*: no further
-//! change will get one of them. A cursor for pages is the first slot of a group and a name, so it stays valid across
+//! change will get one of them. A cursor for pages has the first slot of a group and a name, so it stays valid across
 //! splits.
 
 use std::rc::Rc;
@@ -14,19 +14,23 @@ use crate::coordinator::checkpoints::{self, AlignError};
 use crate::coordinator::commit::{CommitOutcome, Coordinator};
 use crate::coordinator::routing::map::Map;
 use crate::coordinator::task::{CoordinatorTask, Link, Report, TIMEOUT_MS};
-use crate::model::codec::put_number;
+use crate::model::codec::encode;
 use crate::model::context::JobContext;
 use crate::model::feed::calls::{BackupPoint, Call, Opening, Refusal, encode_page};
+use crate::model::feed::cursor::PageCursor;
 use crate::model::feed::entries::{continued, writes_in};
+use crate::model::feed::moment::{GroupClock, Layout};
 use crate::model::feed::records::{Position, Record, Records};
 use crate::model::feed::window::Consumer;
 use crate::model::job::{Job, Replies};
 use crate::model::limits::NUMBER_MAX;
 use crate::model::names::{self, Name, Owner};
+use crate::model::page::Page;
 use crate::model::root::Root;
 use crate::model::slots::{SLOTS, SlotRange};
 use crate::model::transfer::{are_shipped, is_shipped};
 use crate::mutants::{Mutant, active};
+use crate::protocol::effects::{Effects, RAISED};
 use crate::protocol::locks::LockMode;
 use crate::protocol::requests::{Reads, Reply, Request};
 use crate::state::held_locks::{GroupGrant, HeldLocks};
@@ -62,7 +66,9 @@ impl CoordinatorTask {
                     }
                     Some(Call::Read(from)) => read(&link, Consumer::Backup, from, waits_until_ms).await,
                     Some(Call::Follow(from)) => read(&link, Consumer::Watcher, from, waits_until_ms).await,
-                    Some(Call::Page(from)) => page(&link, from).await,
+                    Some(Call::Page(from)) => page(&link, &from, None).await,
+                    Some(Call::PageBefore { from, end }) => page(&link, &from, Some(end)).await,
+                    Some(Call::Raise(revision)) => raise(&mut coordinator, revision).await,
                     Some(Call::Load { stage, writes }) => load(&link, stage, &writes).await,
                     Some(Call::Finish { stage, mark, revision }) => finish(&link, stage, &mark, revision).await,
                     None => Err(Refusal::Malformed),
@@ -116,6 +122,21 @@ async fn watch(coordinator: &mut Coordinator, kept_ms: u64) -> Attempt {
 
 /// Commits an empty transaction over all slots, which turns the feed on or renews it.
 async fn cut(coordinator: &mut Coordinator, kept_ms: u64) -> Option<HeldLocks> {
+    commit_everywhere(coordinator, |effects| effects.feed_kept_ms = kept_ms).await
+}
+
+async fn raise(coordinator: &mut Coordinator, revision: u64) -> Attempt {
+    let change = |effects: &mut Effects| {
+        if revision > effects.revision {
+            effects.revision = revision;
+            effects.signals.push(RAISED);
+        }
+    };
+    Ok(commit_everywhere(coordinator, change).await.map(|_| Vec::new()))
+}
+
+/// Commits a transaction over all slots that writes no record. `change` makes each group's effects.
+async fn commit_everywhere(coordinator: &mut Coordinator, change: impl Fn(&mut Effects)) -> Option<HeldLocks> {
     let all = SlotRange::ALL.into();
     let reads = Reads::default();
     let locks = coordinator.lock(&all, LockMode::Exclusive, &reads).await?;
@@ -123,7 +144,7 @@ async fn cut(coordinator: &mut Coordinator, kept_ms: u64) -> Option<HeldLocks> {
         return None;
     }
     let mut effects = locks.effects(&locks.root(0), Vec::new(), Vec::new());
-    effects.iter_mut().for_each(|effects| effects.feed_kept_ms = kept_ms);
+    effects.iter_mut().for_each(change);
     let is_committed = coordinator.commit(&locks, effects).await == CommitOutcome::Committed;
     // A read that follows must find the feed on.
     (is_committed && coordinator.finish(&locks).await).then_some(locks)
@@ -146,12 +167,19 @@ async fn mark(coordinator: &mut Coordinator, kept_ms: u64) -> Attempt {
         wall_ms,
         root: root.encode(),
     };
+    let clocks = locks.grants.iter().map(|GroupGrant { grant, .. }| GroupClock {
+        slots: grant.slots.bounds(),
+        time_ms: grant.time_ms,
+        running_ms: grant.running_ms(),
+        calendar_shift_ms: grant.appendix.calendar_shift_ms,
+    });
+    let layout = Layout {
+        salt: coordinator.link.state().context.split.unwrap_or_default().salt,
+        groups: clocks.collect(),
+    };
     encoded(|out| {
         mark.encode(out);
-        for GroupGrant { grant, .. } in &locks.grants {
-            put_number(out, grant.slots.bounds().first.into());
-            put_number(out, grant.running_ms());
-        }
+        out.extend(encode(&layout));
     })
 }
 
@@ -259,20 +287,29 @@ fn merged(mut records: Vec<Record>) -> Option<Vec<Record>> {
     Some(records)
 }
 
-async fn page(link: &Link, cursor: Name) -> Attempt {
-    let first = cursor.first_chunk().map_or(0, |slot| u16::from_be_bytes(*slot));
+async fn page(link: &Link, cursor: &Bytes, end: Option<Name>) -> Attempt {
+    let PageCursor { slots, name: from } = PageCursor::decode(cursor);
+    if slots.is_none() && !from.is_empty() {
+        // The cursor is of the unsplit bucket, so the pages begin again. A record may come twice, since the feed has
+        // any change of it.
+        let next = PageCursor::at_group(0).map(|next| next.encode());
+        let records = Vec::new();
+        return encoded(|out| encode_page(&Page { records, next }, out));
+    }
+    let first = slots.map_or(0, |slots| slots.first);
     if first >= SLOTS {
         return Err(Refusal::Malformed);
     }
     let group = link.map().group_of(first);
-    let from = cursor.slice(cursor.len().min(2)..);
-    match link.call(group, &Request::Records { first, from }).await {
+    let request = match end.filter(|_| link.state().context.has_release_0_6) {
+        Some(end) => Request::RecordsBefore { first, from, end },
+        None => Request::Records { first, from },
+    };
+    match link.call(group, &request).await {
         Some(Reply::Page(mut page, end)) => {
-            let next = page
-                .next
-                .map(|name| (first, name))
-                .or((end < SLOTS).then(|| (end, Name::new())));
-            page.next = next.map(|(slot, name)| [&slot.to_be_bytes(), &name[..]].concat().into());
+            let slots = Some(SlotRange { first, end });
+            let next = page.next.map(|name| PageCursor { slots, name });
+            page.next = next.or(PageCursor::at_group(end)).map(|next| next.encode());
             return encoded(|out| encode_page(&page, out));
         }
         Some(Reply::Moved(end)) => link.on_moved(group, end).await,

@@ -2,6 +2,7 @@
 //! collects its writes.
 
 pub(crate) mod claims;
+pub(crate) mod frozen;
 pub(crate) mod languages;
 pub(crate) mod memory;
 pub(crate) mod run;

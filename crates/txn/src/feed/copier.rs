@@ -5,23 +5,31 @@
 //!
 //! Its driver sends [`Copier::job`] to the bucket until that is answered, and hands the replies back.
 
+use std::ops::Range;
+
 use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 
 use crate::model::feed::calls::{BackupPoint, Call, Refusal, page_of};
+use crate::model::feed::cursor::PageCursor;
 use crate::model::feed::records::{Position, Record, Records};
 use crate::model::job::{Job, Replies};
 use crate::model::names::Name;
 use crate::mutants::{Mutant, active};
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Copier {
-    kept_ms: u64,
+    pub(super) kept_ms: u64,
     /// Where the feed is read next.
     next: Position,
     stage: Stage,
+    /// While the copier catches up with the feed: the pages, which go on afterwards.
+    paused: Option<(Name, BackupPoint)>,
+    /// The next page ends before this name.
+    page_end: Option<Name>,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 enum Stage {
     Opening,
     /// Reading pages: where the next one begins, and the first mark.
@@ -30,7 +38,7 @@ enum Stage {
     Feed(BackupPoint),
 }
 
-/// The result of one call of a [`Copier`]. All pages come before the feed.
+/// The result of one call of a [`Copier`]. All pages come before the feed, unless it is told to catch up.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Copied {
     Page(Vec<(Name, Bytes)>),
@@ -45,6 +53,8 @@ impl Copier {
             kept_ms,
             next: Position::default(),
             stage: Stage::Opening,
+            paused: None,
+            page_end: None,
         }
     }
 
@@ -54,6 +64,8 @@ impl Copier {
             kept_ms,
             next: Position::after(revision),
             stage: Stage::Closing,
+            paused: None,
+            page_end: None,
         }
     }
 
@@ -65,11 +77,44 @@ impl Copier {
         Some(first.keys())
     }
 
+    pub(super) fn awaits_mark(&self) -> bool {
+        matches!(self.stage, Stage::Opening | Stage::Closing)
+    }
+
+    /// Interrupts the pages to renew the feed and read it, so that a short retention is enough for a long copy. The
+    /// driver must then prefer the feed's writes to the pages, whichever come first.
+    pub(super) fn catch_up(&mut self) {
+        if let Stage::Pages(from, first) = &self.stage {
+            self.paused = Some((from.clone(), first.clone()));
+            self.stage = Stage::Closing;
+        }
+    }
+
+    /// Makes the next page have only wanted records. See [`PageCursor::skip`].
+    pub(super) fn skip(&mut self, wanted_after: impl Fn(&Name) -> Option<Range<Name>>) {
+        if let Stage::Pages(from, _) = &mut self.stage {
+            match PageCursor::decode(from).skip(wanted_after) {
+                Some((cursor, end)) => {
+                    *from = cursor.encode();
+                    self.page_end = Some(end);
+                }
+                None => self.stage = Stage::Closing,
+            }
+        }
+    }
+
     pub fn job(&self) -> Job {
         let kept_ms = self.kept_ms;
         match &self.stage {
             Stage::Opening | Stage::Closing => Call::Mark { kept_ms }.job(),
-            Stage::Pages(from, _) => Call::Page(from.clone()).job(),
+            Stage::Pages(from, _) => match self.page_end.clone() {
+                Some(end) => Call::PageBefore {
+                    from: from.clone(),
+                    end,
+                }
+                .job(),
+                None => Call::Page(from.clone()).job(),
+            },
             Stage::Feed(_) => Call::Read(self.next).job(),
         }
     }
@@ -96,11 +141,13 @@ impl Copier {
             Stage::Feed(mark) => {
                 let Records { mut records, next, .. } = Records::of(replies)?;
                 records.retain(|record| record.position.revision <= mark.revision);
-                self.next = next;
-                return Ok(Copied::Feed(
-                    records,
-                    (next.revision > mark.revision).then(|| mark.clone()),
-                ));
+                let mut closing = (next.revision > mark.revision).then(|| mark.clone());
+                self.next = next.min(Position::after(mark.revision));
+                if let Some((from, first)) = self.paused.take_if(|_| closing.is_some()) {
+                    self.stage = Stage::Pages(from, first);
+                    closing = None;
+                }
+                return Ok(Copied::Feed(records, closing));
             }
         };
         Ok(Copied::Page(page))

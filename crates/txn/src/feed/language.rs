@@ -43,11 +43,19 @@ impl Language for FeedLanguage {
             Call::Read(from) => read(&tx, Consumer::Backup, from, &mut reply).await,
             Call::Follow(from) => read(&tx, Consumer::Watcher, from, &mut reply).await,
             Call::Page(from) => {
-                encode_page(&page(&tx, from).await, &mut reply);
+                encode_page(&page(&tx, from, None).await, &mut reply);
+                Ok(())
+            }
+            Call::PageBefore { from, end } => {
+                encode_page(&page(&tx, from, Some(end)).await, &mut reply);
                 Ok(())
             }
             Call::Load { stage, writes } => load(&tx, stage, &writes),
             Call::Finish { stage, mark, revision } => finish(&mut tx.state(), stage, &mark, revision),
+            Call::Raise(revision) => {
+                tx.state().raise(revision);
+                Ok(())
+            }
             Call::Open { .. } | Call::Rewind(_) | Call::Checkpoint => Err(Refusal::Malformed),
         };
         tx.reply(|out, _| {
@@ -105,8 +113,12 @@ async fn read(tx: &Tx, consumer: Consumer, from: Position, reply: &mut Vec<u8>) 
     Ok(())
 }
 
-pub(crate) async fn page(tx: &Tx, from: Name) -> Page {
-    let (range, after) = names::data_from(from, PAGE_RECORDS_MAX);
+pub(crate) async fn page(tx: &Tx, from: Name, end: Option<Name>) -> Page {
+    let (mut range, mut after) = names::data_from(from, PAGE_RECORDS_MAX);
+    if let Some(end) = end.filter(|end| range.start < *end && *end < range.end) {
+        range.end = end.clone();
+        after = Some(end);
+    }
     let Page { mut records, next } = tx.scan(range).await;
     let mut bytes = 0;
     let cut = records.iter().position(|(name, value)| {

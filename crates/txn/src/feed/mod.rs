@@ -10,16 +10,19 @@
 pub(crate) mod copier;
 pub(crate) mod language;
 pub(crate) mod loader;
+pub(crate) mod snapshot;
 pub(crate) mod topics;
 pub(crate) mod trimming;
 pub(crate) mod watcher;
 
-pub use crate::model::feed::calls::{BackupPoint, Call, Checkpoint, Opening, Refusal};
+pub use crate::model::feed::calls::{BackupPoint, Call, Checkpoint, Opening, RAISED_MAX, Refusal};
 pub use crate::model::feed::entries::{Written, put_write, take_write, writes_in};
+pub use crate::model::feed::moment::Moment;
 pub use crate::model::feed::records::{Position, Record, Records, TOPIC_KEPT_MS, Topic, TopicState};
 pub use crate::model::job::FEED_LANGUAGE;
 pub use crate::model::page::Write;
 pub use copier::{Copied, Copier};
 pub use language::RESTORE_STEP;
 pub use loader::Loader;
+pub use snapshot::{Keys, Prefixes, SNAPSHOT_KEPT_MS, Selection, Snapshot, SnapshotPart};
 pub use watcher::{Change, Commit, Watcher};

@@ -82,7 +82,7 @@ pub(crate) async fn tail(tx: &Tx, consumer: Consumer, after: u64, revision_min: 
     })
 }
 
-pub(crate) async fn records(tx: &Tx, first: u16, from: Name) -> Reply {
+pub(crate) async fn records(tx: &Tx, first: u16, from: Name, end: Option<Name>) -> Reply {
     let own = tx.state().group().slots();
     if !own.contains(first) {
         return if own.is_empty() {
@@ -91,7 +91,7 @@ pub(crate) async fn records(tx: &Tx, first: u16, from: Name) -> Reply {
             Reply::Moved(own.end)
         };
     }
-    let mut page = language::page(tx, from).await;
+    let mut page = language::page(tx, from, end).await;
     page.records.retain(|(name, _)| match names::owner_of(name) {
         Owner::Slot(slot) => (first..own.end).contains(&slot) && is_shipped(name),
         owner => owner == Owner::Everywhere && first == 0,

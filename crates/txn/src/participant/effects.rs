@@ -12,7 +12,7 @@ use crate::model::head::Head;
 use crate::model::names::{self, Name};
 use crate::mutants::{Mutant, active};
 use crate::participant::checkpoints;
-use crate::protocol::effects::{Effects, RECONCILED};
+use crate::protocol::effects::{Effects, RAISED, RECONCILED};
 use crate::state::job::feed_buffer::FixedEntry;
 use crate::state::leader::State;
 use crate::tx::Tx;
@@ -42,6 +42,9 @@ impl Effects {
             }
             if !self.writes.is_empty() || !active(Mutant::RevisionNotRaised) {
                 state.root.revision = state.root.revision.max(self.revision);
+            }
+            if self.signals.contains(&RAISED) {
+                state.raise(self.revision);
             }
             if self.flushes > state.root.flushes && !(self.writes.is_empty() && active(Mutant::FlushSkipsGroup)) {
                 state.flush_to(self.flushes, self.revision);

@@ -110,7 +110,8 @@ async fn serve_rare(tx: &Tx, request: Request) -> Result<Reply> {
         Request::GetScript(sha) => Reply::Script(Script::read(tx, sha).await),
         Request::KeepScript(script) => script_copies::keep_script(tx, &script).await,
         Request::CheckpointPermit => checkpoints::take_permit(tx),
-        Request::Records { first, from } => backups::records(tx, first, from).await,
+        Request::Records { first, from } => backups::records(tx, first, from, None).await,
+        Request::RecordsBefore { first, from, end } => backups::records(tx, first, from, Some(end)).await,
         Request::Load { stage, writes } => backups::load(&mut tx.state(), stage, writes),
         Request::Finish {
             stage,

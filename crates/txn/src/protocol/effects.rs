@@ -10,6 +10,8 @@ use crate::model::transfer::are_shipped;
 /// Signals wake the jobs that wait for them. This one only marks the last transaction of
 /// [reconciling](crate::coordinator::reconciling). No job waits for it.
 pub(crate) const RECONCILED: Bytes = Bytes::from_static(b"\xfb");
+/// This signal only marks the transaction of a [`Call::Raise`](crate::feed::Call::Raise). No job waits for it.
+pub(crate) const RAISED: Bytes = Bytes::from_static(b"\xf9");
 
 /// What a transaction changes in one group.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]

@@ -143,6 +143,8 @@ pub(crate) enum Request {
 
     /// Like `Tail`, for watchers. It is sent only with `JobContext::has_release_0_6`.
     Follow { after: u64, revision_min: u64 },
+    /// Like `Records`, up to the name `end`. It is sent only with `JobContext::has_release_0_6`.
+    RecordsBefore { first: u16, from: Name, end: Name },
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -277,6 +279,7 @@ impl Request {
             Self::AwaitInQueue(_, position) => !position.signals.is_empty() && position.is_valid(),
             Self::Prepare { effects, .. } | Self::Decide { effects, .. } => effects.is_valid(),
             Self::Measure(from) | Self::Clear { from, .. } | Self::Records { from, .. } => is_bound(from),
+            Self::RecordsBefore { from, end, .. } => is_bound(from) && names::is_name(end),
             Self::Shared { from, bytes, .. } => is_bound(from) && (1..=SHARED_PAGE_BYTES_MAX).contains(bytes),
             Self::Begin(first) | Self::Release(first) => *first < SLOTS,
             Self::Replicated(slots) | Self::Offer(slots) => slots.is_valid(),

@@ -85,6 +85,17 @@ impl State {
         self.context.revision_min + self.root.restored.revision_min
     }
 
+    /// Makes later revisions higher than this one, also after a rescue.
+    pub(crate) fn raise(&mut self, revision: u64) {
+        /// A rescue continues far more than this above the minimum. Raising the minimum ends all readers of the feed,
+        /// so it stays for a smaller jump.
+        const COVERED_BY_RESCUE: u64 = 1 << 42;
+        self.root.revision = self.root.revision.max(revision);
+        if revision > self.revision_min() + COVERED_BY_RESCUE {
+            self.root.restored.revision_min = revision - self.context.revision_min;
+        }
+    }
+
     /// Switches to the root of a finished restore, and forgets all that the leader has derived from the records.
     pub(crate) fn begin_anew(&mut self, root: Root) {
         *self = Self {

@@ -1,7 +1,9 @@
 //! The change feed. The simulator checks it across leaders; these are its edges.
 
-use torc_txn::feed::{BackupPoint, Call, Position, Refusal, Watcher};
-use torc_txn::{Ending, Job, Memory, Release, Replies};
+use std::collections::BTreeMap;
+
+use torc_txn::feed::{BackupPoint, Call, Keys, Position, Refusal, SNAPSHOT_KEPT_MS, Snapshot, Watcher, Write};
+use torc_txn::{Ending, Job, Memory, Name, Release, Replies};
 
 use crate::lines::{ask, memory};
 
@@ -174,7 +176,8 @@ fn watchers_and_backups_each_keep_their_own_retention() {
 #[test]
 fn while_a_member_may_run_release_0_5_a_backup_sends_and_stores_nothing_new() {
     let from = Position::after(7);
-    let [mark, read] = [Call::Mark { kept_ms: 9 }, Call::Follow(from)].map(|call| Call::for_release_0_5(call.job()));
+    let [mark, read] =
+        [Call::Mark { kept_ms: 9 }, Call::Follow(from)].map(|call| Call::for_release_0_5(call.job()).unwrap());
     assert!(mark.as_bytes().ends_with(&[1, 9]) && read.as_bytes().ends_with(&[2, 8, 0]));
     let records = [Call::Mark { kept_ms: 9 }, Call::Watch { kept_ms: 9 }].map(|call| {
         let mut memory = memory();
@@ -183,4 +186,73 @@ fn while_a_member_may_run_release_0_5_a_backup_sends_and_stores_nothing_new() {
         memory.records.clone()
     });
     assert_eq!(records[0], records[1]);
+}
+
+/// Reads a snapshot, one record to a page. Returns its records, after `between` has run before each page.
+fn snapshot(memory: &mut Memory, mut between: impl FnMut(&mut Memory)) -> Result<Vec<Write>, Refusal> {
+    memory.page_records_max = 1;
+    let [mut records, mut changes] = [BTreeMap::new(), BTreeMap::new()];
+    let mut state: Option<Name> = None;
+    loop {
+        let now_ms = memory.context.wall_ms;
+        let snapshot = Snapshot::resume(state.as_deref(), now_ms).unwrap();
+        let replies = replies(memory, &snapshot.job());
+        let (part, next) = snapshot.on_replies(&replies, &Keys { lasting_space: b'l' }, now_ms)?;
+        if !part.records.is_empty() {
+            between(memory);
+        }
+        records.extend(part.records);
+        changes.extend(part.changes);
+        state = next;
+        if state.is_none() {
+            records.extend(changes);
+            return Ok(records.into_iter().filter(|(_, record)| record.is_some()).collect());
+        }
+    }
+}
+
+#[test]
+fn a_snapshot_outlasts_the_feeds_retention_unless_its_reader_pauses_for_that_long() {
+    let mut memory = memory();
+    for key in 0..20 {
+        ask(&mut memory, &format!("put k{key} old"));
+    }
+    let mut pages = 0;
+    let records = snapshot(&mut memory, |memory| {
+        ask(memory, &format!("delete k{pages}; put k{} new", pages + 5));
+        pages += 1;
+        memory.pass(SNAPSHOT_KEPT_MS / 3);
+        memory.sweep();
+    });
+    assert!(pages > 6);
+    let heads = memory.records.iter().filter(|(name, _)| name[2] == b'H');
+    let heads = Vec::from_iter(heads.map(|(name, record)| (name.clone(), Some(record.clone()))));
+    assert_eq!(records, Ok(heads));
+    let paused = snapshot(&mut memory, |memory| {
+        ask(memory, "put late 1");
+        memory.pass(2 * SNAPSHOT_KEPT_MS);
+        memory.sweep();
+    });
+    assert!(matches!(paused, Err(Refusal::TooOld { .. })), "{paused:?}");
+}
+
+#[test]
+fn a_raised_revision_is_not_given_out_again_after_a_rescue_has_lost_writes() {
+    for jump in [1 << 31, 1 << 47] {
+        let mut memory = memory();
+        let revision = |memory: &mut Memory| {
+            let mark = replies(memory, &Call::Mark { kept_ms: 0 }.job());
+            BackupPoint::of(&mark).unwrap().revision
+        };
+        for raised in [jump, 5] {
+            Refusal::check(&replies(&mut memory, &Call::Raise(raised).job())).unwrap();
+        }
+        let survivor = memory.records.clone();
+        ask(&mut memory, "put a 1");
+        assert_eq!(revision(&mut memory), jump + 1);
+        memory.records = survivor;
+        memory.change_leader();
+        memory.context.revision_min = 1 << 44;
+        assert!(revision(&mut memory) > jump + (1 << 40));
+    }
 }

@@ -1,9 +1,9 @@
-//! The export of a table: its items by a consistent scan, and then its schema file.
+//! The export of a table: its items from a snapshot, and then its schema file.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use serde_json::json;
+use serde_json::{Value, json};
 use torc_core::access::TABLE_PREFIX;
 use twox_hash::XxHash3_64;
 
@@ -12,6 +12,7 @@ use super::schema::Schema;
 use crate::export_import::export::unwritable;
 use crate::export_import::output::Output;
 use crate::export_import::proof::Sum;
+use crate::export_import::snapshot::Snapshot;
 use crate::failure::{Failure, Intent};
 use crate::session::Session;
 use crate::session::dynamodb::{call, list, refuse_index, text};
@@ -56,19 +57,59 @@ fn by_stem(names: Vec<String>) -> BTreeMap<String, String> {
     names.into_iter().map(with_stem).collect()
 }
 
+/// Tables at one moment.
+pub struct Tables {
+    /// As they were just before the snapshot.
+    schemas: BTreeMap<String, Result<Schema, Failure>>,
+    /// `None` if the node is of a release without snapshots.
+    snapshot: Option<Snapshot>,
+}
+
+impl Tables {
+    /// Describes the tables, and fetches the snapshot of `bucket`, which has them. `after_part` may end the work.
+    pub fn fetch<'a>(
+        bucket: &str,
+        names: impl IntoIterator<Item = &'a str>,
+        session: &mut Session,
+        after_part: impl FnMut() -> Result<(), Failure>,
+    ) -> Result<Self, Failure> {
+        let mut schemas = BTreeMap::new();
+        for name in names {
+            refuse_index(name)?;
+            let no_table = || absent("there is no such table; `torc bucket list` shows those there are");
+            schemas.insert(name.to_owned(), Schema::of_table(name, session)?.ok_or_else(no_table));
+        }
+        if schemas.values().all(Result::is_err) {
+            return Err(schemas.into_values().find_map(Result::err).unwrap_or_else(replaced));
+        }
+        let snapshot = Snapshot::fetch(bucket, session, after_part)?;
+        Ok(Self { schemas, snapshot })
+    }
+
+    pub fn has_snapshot(&self) -> bool {
+        self.snapshot.is_some()
+    }
+}
+
+fn absent(why: &str) -> Failure {
+    Failure::local("no_such_bucket", why)
+}
+
+fn replaced() -> Failure {
+    absent("the table was deleted or replaced while it was read")
+}
+
 /// Exports the table `name`: its items to `output`, and its schema to `schema_path`. Returns the count and hash of the
-/// items. `after_page` is told how many items each page of the scan had.
+/// items. `after_page` is told how many items each page had.
 pub fn write(
     name: &str,
+    tables: &mut Tables,
     mut output: Output,
     schema_path: Option<PathBuf>,
     session: &mut Session,
     mut after_page: impl FnMut(u64) -> Result<(), Failure>,
 ) -> Result<Sum, Failure> {
-    refuse_index(name)?;
-    let absent = |why: &str| Failure::local("no_such_bucket", why);
-    let schema = Schema::of_table(name, session)?;
-    let schema = schema.ok_or_else(|| absent("there is no such table; `torc bucket list` shows those there are"))?;
+    let schema = tables.schemas.remove(name).ok_or_else(replaced)??;
     let schema_output = schema_path.map(|path| Output::create(&path));
     let schema_output = schema_output.transpose().map_err(unwritable)?;
     if schema_output
@@ -79,26 +120,21 @@ pub fn write(
         return Err(Failure::local("bad_request", text));
     }
     let mut sum = Sum::default();
-    let mut request = json!({ "TableName": name, "ConsistentRead": true });
-    loop {
-        let mut page = call(session, Intent::Read, "Scan", &request)?;
+    let take = |mut items: Vec<Value>| {
         let mut lines = String::new();
-        let items = page.get_mut("Items").and_then(|items| items.as_array_mut());
-        let items = items.ok_or_else(|| Failure::local("bad_answer", "the answer of a scan has no items"))?;
-        let count = items.len() as u64;
-        for item in items {
+        for item in &mut items {
             lines.extend(["{\"Item\":", &canonical(item, &mut sum), "}\n"]);
         }
         output.write(lines.as_bytes()).map_err(unwritable)?;
-        after_page(count)?;
-        match page.get("LastEvaluatedKey") {
-            Some(key) => request["ExclusiveStartKey"] = key.clone(),
-            None => break,
-        }
-    }
+        after_page(items.len() as u64)
+    };
+    let is_found = match &mut tables.snapshot {
+        Some(snapshot) => snapshot.items(name, take)?,
+        None => scan(name, session, take).map(|()| true)?,
+    };
     let now = call(session, Intent::Read, "DescribeTable", json!({ "TableName": name }))?;
-    if now["Table"]["TableId"] != *schema.member("TableId") {
-        return Err(absent("the table was deleted and created again while it was read"));
+    if !is_found || now["Table"]["TableId"] != *schema.member("TableId") {
+        return Err(replaced());
     }
     let Some(mut schema_output) = schema_output else {
         if !session.json {
@@ -112,4 +148,23 @@ pub fn write(
         .and_then(|()| output.finish())
         .and_then(|()| schema_output.finish());
     finished.map(|()| sum).map_err(unwritable)
+}
+
+/// Reads a table's items from a node without snapshots.
+fn scan(
+    name: &str,
+    session: &mut Session,
+    mut take: impl FnMut(Vec<Value>) -> Result<(), Failure>,
+) -> Result<(), Failure> {
+    let mut request = json!({ "TableName": name, "ConsistentRead": true });
+    loop {
+        let mut page = call(session, Intent::Read, "Scan", &request)?;
+        let items = page.get_mut("Items").and_then(|items| items.as_array_mut());
+        let items = items.ok_or_else(|| Failure::local("bad_answer", "the answer of a scan has no items"))?;
+        take(std::mem::take(items))?;
+        match page.get("LastEvaluatedKey") {
+            Some(key) => request["ExclusiveStartKey"] = key.clone(),
+            None => return Ok(()),
+        }
+    }
 }

@@ -1,11 +1,14 @@
 //! The import of a table: creates it if it is missing, and adds the items that it lacks. Items go in transactions,
 //! because a batch has no conditions, and would overwrite what clients have written meanwhile.
 
-use serde_json::json;
+use http::Method;
+use serde_json::{Value, json};
+use torc_core::access::TABLE_PREFIX;
 
 use super::items::{Item, at_line};
 use super::schema::{GLOBAL_INDEXES, LOCAL_INDEXES, Schema};
 use super::source::Source;
+use crate::client::paths::bucket_path;
 use crate::export_import::import::Merged;
 use crate::failure::{Failure, Intent};
 use crate::session::Session;
@@ -72,12 +75,32 @@ pub fn create(source: &Source, session: &mut Session) -> Result<(), Failure> {
     Ok(())
 }
 
+/// Gives the tables that the import has created their quotas, and all tables together `requests_max`.
+pub fn limit(sources: &[Source], requests_max: Option<u64>, session: &mut Session) -> Result<(), Failure> {
+    let created = sources.iter().filter(|source| source.existing.is_none());
+    let own = created.filter_map(|source| Some((&*source.target.name, source.schema.as_ref()?.quota()?.clone())));
+    let shared = requests_max.filter(|_| !sources.is_empty());
+    let quotas: Vec<(&str, Value)> = own
+        .chain(shared.map(|max| ("", json!({ "requests_max": max }))))
+        .collect();
+    for (table, quota) in quotas {
+        let bucket = format!("{TABLE_PREFIX}{table}");
+        let set = |session: &mut Session| session.send(Intent::Change, Method::PUT, &bucket_path(&bucket), &[], &quota);
+        session.with_retries(set).map_err(|failure| {
+            failure.reworded(|why| format!("'{bucket}' lacks its quota {quota}, which `torc bucket set` gives: {why}"))
+        })?;
+    }
+    Ok(())
+}
+
 fn tell_differences(name: &str, schema: &Schema, existing: &Schema) {
     let indexes = [schema.indexes(GLOBAL_INDEXES), schema.indexes(LOCAL_INDEXES)].concat();
     let missing = indexes.iter().filter(|index| !existing.has_index(&index["IndexName"]));
     let mut lacking = Vec::from_iter(missing.map(|index| format!("the index '{}'", text(&index["IndexName"]))));
     let ttl = schema.ttl().filter(|ttl| existing.ttl() != Some(*ttl));
     lacking.extend(ttl.map(|ttl| format!("TTL on '{ttl}'")));
+    let quota = schema.quota().filter(|quota| existing.quota() != Some(*quota));
+    lacking.extend(quota.map(|quota| format!("the quota {quota}")));
     if !lacking.is_empty() {
         let lacking = lacking.join(", ");
         note(&format!(

@@ -1,20 +1,23 @@
 //! A table's schema file, and the requests that make such a table. The file is DescribeTable's answer, joined by those
-//! about tags, TTL and the other settings, and by `Export`, the count and check of the items.
+//! about tags, TTL and the other settings, by `Quota`, and by `Export`, the count and check of the items.
 
 use std::path::{Path, PathBuf};
 
 use serde::Deserialize;
 use serde_json::{Value, json};
+use torc_core::access::TABLE_PREFIX;
 
 use super::items::whole_text;
 use crate::export_import::proof::Sum;
 use crate::failure::{Failure, Intent};
 use crate::input::json::Bounds;
-use crate::session::Session;
 use crate::session::dynamodb::{call, exception, list, text};
+use crate::session::{Session, buckets};
 
 /// The warm throughput that a table on demand has anyway, for reads and for writes.
 const WARM_ON_DEMAND: [u64; 2] = [12_000, 4_000];
+/// The members of `Quota`, which are named as a bucket's settings.
+const QUOTAS: [&str; 2] = ["bytes_max", "requests_max"];
 pub const GLOBAL_INDEXES: &str = "GlobalSecondaryIndexes";
 pub const LOCAL_INDEXES: &str = "LocalSecondaryIndexes";
 
@@ -61,6 +64,15 @@ impl Schema {
                 answer => all[member] = answer?[member].clone(),
             }
         }
+        let view = session.with_retries(|session| buckets::read(&format!("{TABLE_PREFIX}{name}"), session))?;
+        for (member, limit) in QUOTAS
+            .into_iter()
+            .zip([view.bytes_max, view.requests_max.map(u64::from)])
+        {
+            if let Some(limit) = limit {
+                all["Quota"][member] = limit.into();
+            }
+        }
         Ok(Some(Self(all)))
     }
 
@@ -81,6 +93,12 @@ impl Schema {
             .cloned();
         all["Table"] = table.ok_or_else(|| bad("it describes no table, for it has no `KeySchema`"))?;
         Option::<Sum>::deserialize(&all["Export"]).map_err(|error| bad(&format!("`Export` is damaged ({error})")))?;
+        let is_limit = |(member, limit): (&String, &Value)| QUOTAS.contains(&member.as_str()) && limit.is_u64();
+        if !all["Quota"].is_null() && !all["Quota"].as_object().is_some_and(|quota| quota.iter().all(is_limit)) {
+            return Err(bad(
+                "`Quota` can have the numbers `bytes_max` and `requests_max`, and nothing else",
+            ));
+        }
         Ok(Self(all))
     }
 
@@ -92,6 +110,11 @@ impl Schema {
     /// The count and hash of the exported items; `None` unless `torc export` wrote this file.
     pub fn sum(&self) -> Option<Sum> {
         Sum::deserialize(&self.0["Export"]).ok()
+    }
+
+    /// The table's quotas, as the settings of a bucket.
+    pub fn quota(&self) -> Option<&Value> {
+        Some(&self.0["Quota"]).filter(|quota| quota.as_object().is_some_and(|limits| !limits.is_empty()))
     }
 
     pub fn member(&self, name: &str) -> &Value {

@@ -1,7 +1,7 @@
 //! What an import writes for the records that it brings. Dots, contexts and expiry are kept, so importing is
-//! idempotent. In last-writer-wins buckets, what was deleted, cleared or has expired since gets a new timestamp, so
-//! that a backup restores what it holds, and nothing else. A clock in the future is not taken over, since a later `DEL`
-//! of a hash would not hide such a field.
+//! idempotent. What was deleted, cleared or has expired since gets a new dot or timestamp, so that a backup restores
+//! what it holds, and nothing else. A clock in the future is not taken over, since a later `DEL` of a hash would not
+//! hide such a field.
 //!
 //! The head of a hash and its fields may come in separate imports, in any order.
 
@@ -16,11 +16,12 @@ use crate::base::limits::CLOCK_AHEAD_MS_MAX;
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::{Hlc, Wall};
 use crate::model::bucket::Bucket;
-use crate::model::causality::{Expiry, FieldFilter, Lifetime, LwwRecord, Record, Writes};
+use crate::model::causality::{Expiry, FieldFilter, Lifetime, LwwRecord, Record, SiblingsRecord, Version, Writes};
 use crate::model::key::RecordKey;
 use crate::model::outcome::Failure;
 use crate::protocol::message::Records;
 use crate::site::Site;
+use crate::site::actor::Lineage;
 
 /// Gives the records the form that the bucket follows, and returns the lifetime that each has brought.
 pub(crate) fn prepare(records: &mut Records, bucket: &Bucket, site: &Site) -> Vec<Lifetime> {
@@ -276,7 +277,36 @@ fn reconcile_one(
         anew.merge(&brought.taking_all().without_floor());
         *record = Arc::new(Record::Lww(anew));
     }
+    if let Some((brought, held)) = record.as_siblings().zip(held.and_then(|held| held.as_siblings()))
+        && let Some(anew) = put_anew(brought, held, site)
+    {
+        *record = Arc::new(Record::Siblings(anew));
+    }
     Ok(())
+}
+
+/// The record in which the imported values replace the key's tombstones; `None` unless those would hide all of them,
+/// and nothing newer is there.
+fn put_anew(brought: &SiblingsRecord, held: &SiblingsRecord, site: &mut Site) -> Option<SiblingsRecord> {
+    let wall = site.now.wall;
+    let mut merged = held.clone();
+    merged.merge(brought);
+    if merged.siblings.iter().any(|(_, version)| version.is_visible(wall)) {
+        return None;
+    }
+    let replaced = merged.seen.clone();
+    // This node may be no replica, so it stamps as a fallback does, under an actor of its own.
+    let mut last = None;
+    for (_, version) in brought.siblings.iter().filter(|(_, version)| version.is_visible(wall)) {
+        let dot = site.stamper.next_dot(&merged.seen, Lineage::Kept(last));
+        let version = Version {
+            written_at: site.clock.stamp(wall, Hlc::ZERO),
+            ..version.clone()
+        };
+        merged.put(&replaced, dot, version);
+        last = Some(dot);
+    }
+    last.map(|_| merged)
 }
 
 /// The clock of the key's deletion, if that hides the imported record or a part of its count, and nothing newer is

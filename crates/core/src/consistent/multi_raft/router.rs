@@ -147,7 +147,11 @@ impl Groups {
             if request.job.language() == FEED_LANGUAGE
                 && !site.routing.ring().cluster().has_feature(features::RELEASE_0_6)
             {
-                request.job = feed::Call::for_release_0_5(request.job);
+                let Some(job) = feed::Call::for_release_0_5(request.job.clone()) else {
+                    let text = "the revisions of this bucket can be raised once the upgrade is final";
+                    return calls::refuse(request.origin, Cause::WrongMode(text.into()), site);
+                };
+                request.job = job;
             }
             return self.begin(GroupId::of(request.bucket), request, site);
         };

@@ -8,3 +8,4 @@ pub(crate) mod inspect;
 pub(crate) mod redis;
 pub(crate) mod rendering;
 pub(crate) mod search;
+pub(crate) mod snapshot;

@@ -22,7 +22,7 @@ use torc_core::model::seal::Seal;
 use crate::http::data::batch::{self, BatchEntry};
 use crate::http::data::consistent::Awaited;
 use crate::http::data::search::{Search, share_before};
-use crate::http::data::{import, inspect};
+use crate::http::data::{import, inspect, snapshot};
 use crate::http::encoding::names::NodeNames;
 use crate::http::encoding::{dates, json};
 use crate::http::reply::problem::{Code, Problem};
@@ -59,6 +59,8 @@ pub(crate) enum Kind {
     /// Anything in a consistent bucket.
     Call(Awaited),
     Export,
+    Snapshot(Box<snapshot::Reading>),
+    RaisedRevision,
     /// An import of this many records.
     Imported(usize),
     Inspect {
@@ -97,6 +99,8 @@ impl Rendering {
                 batch::reply(entries, outcomes, GATHER_BYTES_MAX, nodes)
             }
             (Kind::Call(awaited), outcome) => awaited.reply(outcome),
+            (Kind::Snapshot(reading), outcome) => reading.reply(outcome).unwrap_or_else(HttpReply::from),
+            (Kind::RaisedRevision, outcome) => snapshot::raised(outcome).unwrap_or_else(HttpReply::from),
             (kind, Outcome::Failed(failure)) => failed(&kind, failure).reply(),
             (Kind::Value { wants_json, seal }, Outcome::Found(found)) => value(*found, wants_json, &seal, nodes),
             (Kind::Written(seal), Outcome::Written(written)) => acknowledged(&written, &seal),
@@ -129,6 +133,7 @@ impl Rendering {
 fn failed(kind: &Kind, failure: Failure) -> Problem {
     let certainty = match kind {
         Kind::Written(_) | Kind::Batch(_) | Kind::Call(_) | Kind::Imported(_) => failure.certainty,
+        Kind::Snapshot(_) | Kind::RaisedRevision => failure.certainty,
         Kind::Value { .. } | Kind::SortKeys(_) | Kind::Keys(..) | Kind::Export | Kind::Inspect { .. } => {
             Certainty::NotApplied
         }

@@ -73,6 +73,7 @@ pub(crate) fn all() -> Map<String, Value> {
             "ImportResult",
             object(&[("skipped", whole()), ("failed", list(&whole()))], &[]),
         ),
+        ("SnapshotPart", object(&[("part", text())], &[("next", text())])),
         ("EtcdPart", etcd_part()),
         (
             "EtcdDump",

@@ -12,6 +12,7 @@ mod locks;
 mod redis;
 mod resources;
 mod security;
+mod snapshots;
 mod watch;
 
 use http::Method;
@@ -61,6 +62,10 @@ pub(crate) enum Endpoint {
     /// Merges a whole record into what is stored.
     ImportRecord,
     ImportRecords,
+    /// A part of a snapshot of a consistent bucket, or of tables.
+    ReadSnapshot,
+    /// Raises a consistent bucket's revision.
+    RaiseRevision,
     /// What a context token says.
     InspectContext,
     /// All buckets.
@@ -194,6 +199,8 @@ impl Endpoint {
             Self::ExportRecord => "exportRecord",
             Self::ImportRecord => "importRecord",
             Self::ImportRecords => "importRecords",
+            Self::ReadSnapshot => "readSnapshot",
+            Self::RaiseRevision => "raiseRevision",
             Self::InspectContext => "inspectContext",
             Self::ListBuckets => "listBuckets",
             Self::ShowBucket => "showBucket",

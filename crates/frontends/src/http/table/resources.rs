@@ -224,6 +224,8 @@ pub(crate) static RESOURCES: &[Resource] = &[
     super::redis::COMMANDS,
     super::dynamodb::OPERATION,
     super::etcd::LOAD,
+    super::snapshots::SNAPSHOT,
+    super::snapshots::REVISION,
     Resource {
         prefix: "/v1/inspect/",
         tail: Tail::BucketAndKey,

@@ -43,7 +43,9 @@ const EVERY_PARAMETER: [Parameter; 25] = [
 fn path(resource: &Resource) -> String {
     match resource.tail {
         Tail::Nothing => resource.prefix.to_owned(),
-        Tail::Bucket if resource.prefix == "/v1/watch/" => format!("{}strong", resource.prefix),
+        Tail::Bucket if ["/v1/watch/", "/v1/snapshot/", "/v1/revision/"].contains(&resource.prefix) => {
+            format!("{}strong", resource.prefix)
+        }
         Tail::Bucket if resource.prefix == "/v1/etcd/" => format!("{}k8s", resource.prefix),
         Tail::Bucket => format!("{}default", resource.prefix),
         Tail::BucketAndKey if resource.prefix == "/v1/locks/" => format!("{}strong/some/key", resource.prefix),

@@ -18,7 +18,7 @@ use crate::limits::LIBRARIES_BYTES_MAX;
 use crate::protocol::error::{Error, Result};
 use crate::protocol::word::Word;
 
-const LIBRARIES: u8 = b'l';
+pub(crate) const LIBRARIES: u8 = b'l';
 const FUNCTIONS: u8 = b'f';
 /// The bytes that a function counts for in FUNCTION LIST, beside its name and description.
 const LISTED_BYTES: usize = 512;

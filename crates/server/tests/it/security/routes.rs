@@ -29,10 +29,13 @@ const TABLE: [(&str, &str); 9] = [
     ("rwbma", "showBucket"),
     (
         "rwba",
-        "getValue listSortKeys listKeys inspect exportRecords exportRecord dumpEtcd watch redis",
+        "getValue listSortKeys listKeys inspect exportRecords exportRecord dumpEtcd readSnapshot watch redis",
     ),
     ("wba", "putValue deleteValue acquireLock renewLock releaseLock"),
-    ("ba", "importRecord importRecords loadEtcd putBucket dropBucket"),
+    (
+        "ba",
+        "importRecord importRecords raiseRevision loadEtcd putBucket dropBucket",
+    ),
     (
         "ma",
         "metrics status showSecurity cluster mayStop machineMayStop ring partitions stats slow accounts top \

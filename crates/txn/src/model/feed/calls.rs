@@ -4,12 +4,13 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::model::codec::{Reader, put_bytes, put_number};
+use crate::model::codec::{Reader, decode, put_bytes, put_number};
 use crate::model::error::Error;
 use crate::model::feed::entries::{put_write, writes_in};
+use crate::model::feed::moment::{Layout, Moment};
 use crate::model::feed::records::{Position, Record, Records};
 use crate::model::job::{FEED_LANGUAGE, Job, JobWriter, Replies};
-use crate::model::names::Name;
+use crate::model::names::{Name, is_name};
 use crate::model::page::Page;
 use crate::model::root::Root;
 
@@ -25,8 +26,11 @@ pub enum Call {
     Read(Position),
     /// Like `Read`, for watchers: what only backups have kept is too old.
     Follow(Position),
-    /// Answers a [`Page`] of the bucket's records from this name on, without answers and feed.
+    /// Answers a [`Page`] of the bucket's records from this cursor on, without answers and feed. The first is empty.
     Page(Name),
+    /// Like `Page`, but it stops at the name `end`, so that a record which is lost beyond that does not fail it. With
+    /// members of release 0.5.0 it may go on.
+    PageBefore { from: Name, end: Name },
     /// Writes into a bucket that is being restored, unless a later `stage` has been loaded. The writes are encoded by
     /// [`put_write`].
     Load { stage: u64, writes: Bytes },
@@ -43,7 +47,12 @@ pub enum Call {
     Rewind(u64),
     /// Only for a split bucket, whose groups ask for it: makes a checkpoint if one is due. Answers nothing.
     Checkpoint,
+    /// Makes all later revisions higher than this one, which is at most [`RAISED_MAX`]. Answers nothing.
+    Raise(u64),
 }
+
+/// Revisions up to this one are exact as numbers of Lua and JavaScript.
+pub const RAISED_MAX: u64 = 1 << 53;
 
 /// Where a watch of a split bucket must begin. Each group counts its own revisions, so a change may follow a read and
 /// still have a lower revision than the one that the read has shown.
@@ -66,7 +75,7 @@ pub struct Opening {
 
 /// A point in a bucket's history, taken by [`Call::Mark`]. Every write that was acknowledged before it has a revision
 /// up to `revision`.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BackupPoint {
     pub revision: u64,
     /// The group's running time, which leaves out its outages. The root has those.
@@ -121,16 +130,25 @@ impl Call {
             Self::Checkpoint => out.push(8),
             Self::Mark { kept_ms } => put_numbers(out, &[9, *kept_ms]),
             Self::Follow(from) => put_numbers(out, &[10, from.revision, from.part.into()]),
+            Self::Raise(revision) => put_numbers(out, &[11, *revision]),
+            Self::PageBefore { from, end } => {
+                out.push(12);
+                put_bytes(out, end);
+                out.extend_from_slice(from);
+            }
         }
         writer.finish()
     }
 
-    /// A job of the feed as release 0.5.0 reads it, which does not tell backups from watchers.
-    pub fn for_release_0_5(job: Job) -> Job {
+    /// A job of the feed as release 0.5.0 reads it, which does not tell backups from watchers. `None` if that release
+    /// has no such call.
+    pub fn for_release_0_5(job: Job) -> Option<Job> {
         match Self::of(&job) {
-            Some(Self::Mark { kept_ms }) => Self::Watch { kept_ms }.job(),
-            Some(Self::Follow(from)) => Self::Read(from).job(),
-            _ => job,
+            Some(Self::Mark { kept_ms }) => Some(Self::Watch { kept_ms }.job()),
+            Some(Self::Follow(from)) => Some(Self::Read(from).job()),
+            Some(Self::PageBefore { from, .. }) => Some(Self::Page(from).job()),
+            Some(Self::Raise(_)) => None,
+            _ => Some(job),
         }
     }
 
@@ -160,6 +178,11 @@ impl Call {
                 kept_ms: body.counter()?,
             },
             10 => Self::Follow(take_position(&mut body)?),
+            11 => Self::Raise(body.number().filter(|revision| *revision <= RAISED_MAX)?),
+            12 => Self::PageBefore {
+                end: body.bytes().filter(|end| is_name(end))?,
+                from: body.rest(),
+            },
             _ => return None,
         };
         (body.is_empty() && call.may_write() == job.may_write()).then_some(call)
@@ -168,8 +191,13 @@ impl Call {
     fn may_write(&self) -> bool {
         match self {
             Self::Mark { kept_ms } | Self::Watch { kept_ms } | Self::Open { kept_ms } => *kept_ms > 0,
-            Self::Load { .. } | Self::Finish { .. } => true,
-            Self::Read(_) | Self::Follow(_) | Self::Page(_) | Self::Rewind(_) | Self::Checkpoint => false,
+            Self::Load { .. } | Self::Finish { .. } | Self::Raise(_) => true,
+            Self::Read(_)
+            | Self::Follow(_)
+            | Self::Page(_)
+            | Self::PageBefore { .. }
+            | Self::Rewind(_)
+            | Self::Checkpoint => false,
         }
     }
 }
@@ -235,13 +263,19 @@ impl BackupPoint {
 
     /// The first slot and the time of each group, which follow the mark in the replies of a split bucket.
     pub fn group_times_of(replies: &Replies) -> Result<Vec<(u16, u64)>, Refusal> {
+        let groups = Self::layout_of(replies)?.into_iter().flat_map(|layout| layout.groups);
+        Ok(groups.map(|group| (group.slots.first, group.running_ms)).collect())
+    }
+
+    fn layout_of(replies: &Replies) -> Result<Option<Layout>, Refusal> {
         answer(replies, |reader| {
             Self::decode(reader)?;
-            let mut times = Vec::new();
-            while !reader.is_empty() {
-                times.push((reader.number()?.try_into().ok()?, reader.number()?));
+            let rest = reader.rest();
+            if rest.is_empty() {
+                Some(None)
+            } else {
+                decode(&rest).map(Some)
             }
-            Some(times)
         })
     }
 
@@ -261,6 +295,23 @@ impl BackupPoint {
             time_ms: reader.number()?,
             wall_ms: reader.number()?,
             root: reader.bytes()?,
+        })
+    }
+}
+
+impl Moment {
+    /// Reads the replies to [`Call::Mark`].
+    pub(crate) fn of(replies: &Replies) -> Result<Self, Refusal> {
+        let mark = BackupPoint::of(replies)?;
+        let root = Root::decode(&mark.root).ok_or(Refusal::Malformed)?;
+        let layout = BackupPoint::layout_of(replies)?;
+        Ok(Self {
+            revision: mark.revision,
+            wall_ms: mark.wall_ms,
+            flushes: root.flushes,
+            expiry_held_until_ms: root.expiry_held_until_ms,
+            is_split: layout.is_some(),
+            layout: layout.unwrap_or_else(|| Layout::of_unsplit(&root, mark.time_ms)),
         })
     }
 }

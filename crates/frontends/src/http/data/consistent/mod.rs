@@ -26,7 +26,7 @@ use crate::http::request::{Request, target};
 use crate::http::table::Endpoint;
 pub(crate) use conditions::Conditions;
 pub(crate) use etcd::is_no_etcd_bucket;
-pub(crate) use replies::{Awaited, failed, push_result};
+pub(crate) use replies::{Awaited, failed, push_result, sealed};
 
 /// These labels go into the seal (the keyed checksum) of a cursor, so that one listing refuses the other's cursors.
 /// They must not change, since clients keep cursors across upgrades.

@@ -233,7 +233,7 @@ fn page<T>(listing: Listing<T>, seal: &Seal, item: impl Fn(T) -> Value) -> Value
 }
 
 /// A cursor as clients get it.
-pub(super) fn sealed(cursor: &[u8], seal: &Seal) -> String {
+pub(crate) fn sealed(cursor: &[u8], seal: &Seal) -> String {
     URL_SAFE_NO_PAD.encode([cursor, &seal.of(cursor)[..]].concat())
 }
 
