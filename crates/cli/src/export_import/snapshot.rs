@@ -1,5 +1,7 @@
 //! Fetches a snapshot of a consistent bucket or of tables into a temporary file, and reads keys and items from there.
 
+use std::time::{Duration, Instant};
+
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
@@ -19,11 +21,15 @@ use crate::client::percent;
 use crate::failure::{Failure, Intent};
 use crate::input::rereadable::no_space;
 use crate::session::Session;
+use crate::terminal::note;
 
 /// The warning for an export that got no snapshot.
 pub const NO_SNAPSHOT: &str = "the node runs a release before 0.6.0, so consistent buckets and tables are read page by \
                                page, and may lack what changes meanwhile; for the state of one moment, export at an \
                                upgraded node";
+
+/// After this time the user is told why no record is written yet.
+const SILENCE_MAX: Duration = Duration::from_secs(5);
 
 pub struct Snapshot {
     records: SortedFile,
@@ -48,6 +54,7 @@ impl Snapshot {
         let mut records = Sorter::new().map_err(no_space)?;
         let mut changes = Sorter::new().map_err(no_space)?;
         let mut moment = None;
+        let mut silent_since = (!session.json).then(Instant::now);
         let mut next = Some(String::new());
         while let Some(state) = next.map(Bytes::from) {
             let ask =
@@ -69,6 +76,13 @@ impl Snapshot {
             }
             moment = part.moment.or(moment);
             next = answer.next;
+            if silent_since.take_if(|since| since.elapsed() > SILENCE_MAX).is_some() {
+                let folder = std::env::temp_dir();
+                note(&format!(
+                    "copying a snapshot of '{bucket}' to {} first",
+                    folder.display()
+                ));
+            }
             after_part()?;
         }
         Ok(Some(Self {

@@ -1,11 +1,12 @@
 //! How the command line finds a node, and what it does when that one is down or the port is another.
 
-use std::io::{BufRead, BufReader, Read, Write};
+use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
-use std::process::{Command, Output, Stdio};
+use std::process::{Command, Output};
 
 use rustix::process::Signal;
 
+use crate::exports::moments::relayed;
 use crate::harness::{Cluster, Settings, TORC, done, err, torc_with};
 
 fn torc_at(variables: &[(&str, &str)], words: &[&str]) -> Output {
@@ -17,7 +18,7 @@ fn torc_at(variables: &[(&str, &str)], words: &[&str]) -> Output {
 #[test]
 #[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_node_that_is_dead_or_frozen_is_passed_over_also_in_the_midst_of_an_export() {
-    let mut cluster = Cluster::with_quick_syncs();
+    let cluster = Cluster::with_quick_syncs();
     let rows = String::from_iter((0..3_000).map(|at| format!("k{at},v\n")));
     done(&torc_with(
         &cluster,
@@ -41,25 +42,16 @@ fn a_node_that_is_dead_or_frozen_is_passed_over_also_in_the_midst_of_an_export()
         "it was written once"
     );
 
-    // The export stands still while its pipe is full, with pages yet to be read.
-    let mut export = Command::new(TORC);
-    export.args(["export", "strong", "--addr", &both]);
-    let mut export = export
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .expect("torc starts");
-    let mut pipe = BufReader::new(export.stdout.take().expect("a pipe"));
-    let mut lines = String::new();
-    pipe.read_line(&mut lines).expect("a line");
-    cluster[0].kill();
-    pipe.read_to_string(&mut lines).expect("text");
-    let export = export.wait_with_output().expect("a child of ours");
+    let export = relayed(&cluster, &["export", "strong"], |part| {
+        if part == 4 {
+            cluster[0].signal(Signal::KILL);
+        }
+    });
     assert!(
         export.status.success() && err(&export).contains("going on with"),
         "{export:?}"
     );
-    assert_eq!(lines.lines().count(), 3_000);
+    assert_eq!(done(&export).lines().count(), 3_000);
 
     let status = done(&torc_at(&variables, &["cluster", "status"]));
     let row = status.lines().find(|line| line.starts_with(" n1 ")).expect("its row");

@@ -11,11 +11,13 @@ use crate::available::coordinator::merged::Merged;
 use crate::available::coordinator::read_round::{ReadRound, RoundState, Sources};
 use crate::available::coordinator::replicate::{Replication, ReplicationState, StampedBy, Write};
 use crate::available::coordinator::validate::{self, CheckedTarget};
+use crate::available::coordinator::view::Gathering;
 use crate::available::imported::{self, fits};
 use crate::base::limits::{FIELDS_BYTES_MAX, STEP_RECORDS_MAX};
 use crate::model::causality::{ClientContext, Lifetime, Record};
 use crate::model::command::{self, Options};
 use crate::model::key::RecordKey;
+use crate::model::keyspace::{KeyView, Want, view};
 use crate::model::outcome::{Cause, Failure, Outcome, Written};
 use crate::model::quorum::QuorumSize;
 use crate::model::read::ReadWant;
@@ -33,6 +35,7 @@ pub(crate) struct Importing {
     /// The checked target of the first record.
     plan: CheckedTarget,
     size: QuorumSize,
+    read_size: QuorumSize,
     /// In key order.
     records: Records,
     /// The lifetime that each record has brought.
@@ -44,8 +47,19 @@ pub(crate) struct Importing {
 enum Stage {
     /// A quorum read finds what the replicas hold of the keys.
     Reading(Box<ReadRound>),
+    /// Further reads find which hashes and sets have no field left. This one is of the last unchecked head.
+    Checking(Box<Gathering>, Box<Held>),
     /// The records are being written to the replicas.
     Spreading(Replication),
+}
+
+/// What the replicas hold of the keys.
+#[derive(Debug, Default)]
+struct Held {
+    merged: Merged,
+    /// The [`imported::overriding_heads`] whose fields are yet to be read.
+    unchecked: Vec<RecordKey>,
+    emptied: Vec<RecordKey>,
 }
 
 /// Divides an import into parts that [`Importing`] takes: sorted records of one partition, each name once, and no more
@@ -103,11 +117,12 @@ impl Importing {
             },
             site,
         )?;
+        let mut read_size = QuorumSize::Quorum;
         let stage = if plan.bucket.is_hidden {
             imported::add_writers(&mut records, &lifetimes);
             Stage::Spreading(replication(meta, &plan, size, &records, site))
         } else {
-            let read_size = plan.read_size(&options, site)?;
+            read_size = plan.read_size(&options, site)?;
             let want = ReadWant::records(names_of(&records));
             let mut round = ReadRound::start(Sources::all(false), meta, &plan.replicas, read_size, want, site);
             if records.len() > 1 {
@@ -119,6 +134,7 @@ impl Importing {
             meta,
             plan,
             size,
+            read_size,
             records,
             lifetimes,
             stage,
@@ -134,9 +150,18 @@ impl Importing {
                 RoundState::Failed(cause) => self.meta.fail(Failure::refused(cause), site),
                 RoundState::Ready => {
                     let merged = round.merged();
-                    self.write(&merged, site)
+                    let held = Held {
+                        unchecked: imported::overriding_heads(&self.records, |key| merged.record(key).cloned()),
+                        merged,
+                        emptied: Vec::new(),
+                    };
+                    self.check_next(held, site)
                 }
             },
+            Stage::Checking(gathering, _) => {
+                let state = gathering.on(event, &Want::Head, site);
+                self.on_checked(state, site)
+            }
             Stage::Spreading(replication) => {
                 let mut state = replication.on(event, site);
                 if state == ReplicationState::Outdated {
@@ -149,8 +174,36 @@ impl Importing {
         }
     }
 
-    fn write(&mut self, merged: &Merged, site: &mut Site) -> OperationProgress {
-        if let Err(failure) = self.reconcile(merged, site) {
+    /// Reads whether the next unchecked head has a field. After the last, it writes.
+    fn check_next(&mut self, held: Held, site: &mut Site) -> OperationProgress {
+        let Some(key) = held.unchecked.last().cloned() else {
+            return self.write(&held, site);
+        };
+        let plan = CheckedTarget {
+            key,
+            ..self.plan.clone()
+        };
+        let mut gathering = Box::new(Gathering::new(self.meta, plan, self.read_size, Sources::all(false)));
+        let state = gathering.compare(&Want::Head, site);
+        self.stage = Stage::Checking(gathering, Box::new(held));
+        self.on_checked(state, site)
+    }
+
+    fn on_checked(&mut self, state: RoundState, site: &mut Site) -> OperationProgress {
+        match (state, &mut self.stage) {
+            (RoundState::Failed(cause), _) => self.meta.fail(Failure::refused(cause), site),
+            (RoundState::Ready, Stage::Checking(gathering, held)) => {
+                let is_emptied = matches!(view(&gathering.gathered, &Want::Head, site.now.wall), KeyView::Absent);
+                let mut held = std::mem::take(&mut **held);
+                held.emptied.extend(held.unchecked.pop().filter(|_| is_emptied));
+                self.check_next(held, site)
+            }
+            _ => OperationProgress::Continue,
+        }
+    }
+
+    fn write(&mut self, held: &Held, site: &mut Site) -> OperationProgress {
+        if let Err(failure) = self.reconcile(held, site) {
             return self.meta.fail(failure, site);
         }
         self.stage = Stage::Spreading(replication(self.meta, &self.plan, self.size, &self.records, site));
@@ -158,14 +211,21 @@ impl Importing {
     }
 
     /// Decides what to write, given what the replicas hold.
-    fn reconcile(&mut self, merged: &Merged, site: &mut Site) -> Result<(), Failure> {
+    fn reconcile(&mut self, Held { merged, emptied, .. }: &Held, site: &mut Site) -> Result<(), Failure> {
         // This node's clock decides what has expired, and may have to give records new timestamps.
         if !site.is_clock_healthy() {
             let text = "this node's clock is too far off its peers'; set it right, or import at another node";
             return Err(Failure::refused(Cause::Unavailable(text.into())));
         }
         let held = |key: &RecordKey| (merged.record(key).cloned(), merged.cleared_at(key));
-        imported::reconcile(&mut self.records, &self.lifetimes, held, &self.plan.bucket, site)
+        imported::reconcile(
+            &mut self.records,
+            &self.lifetimes,
+            held,
+            emptied,
+            &self.plan.bucket,
+            site,
+        )
     }
 
     fn on_spread(&self, state: ReplicationState, lacks_space: bool, site: &mut Site) -> OperationProgress {

@@ -3,7 +3,8 @@
 //! what it holds, and nothing else. A clock in the future is not taken over, since a later `DEL` of a hash would not
 //! hide such a field.
 //!
-//! The head of a hash and its fields may come in separate imports, in any order.
+//! The head of a hash and its fields may come in separate imports, in any order. A hash or set that has lost all its
+//! fields is *emptied*: it keeps its head, but counts as deleted.
 
 mod limits;
 
@@ -16,7 +17,9 @@ use crate::base::limits::CLOCK_AHEAD_MS_MAX;
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::{Hlc, Wall};
 use crate::model::bucket::Bucket;
-use crate::model::causality::{Expiry, FieldFilter, Lifetime, LwwRecord, Record, SiblingsRecord, Version, Writes};
+use crate::model::causality::{
+    Expiry, FieldFilter, Lifetime, LwwRecord, Payload, Record, SiblingsRecord, Version, Writes,
+};
 use crate::model::key::RecordKey;
 use crate::model::outcome::Failure;
 use crate::protocol::message::Records;
@@ -61,8 +64,40 @@ pub(crate) fn add_writers(records: &mut Records, lifetimes: &[Lifetime]) {
         .for_each(|(name, registers)| merge_into(records, name, registers));
 }
 
+/// The heads of hashes and sets that override a record's value, type or expiry, unless they are emptied.
+pub(crate) fn overriding_heads(records: &Records, held: impl Fn(&RecordKey) -> Option<Arc<Record>>) -> Vec<RecordKey> {
+    let overriding = |(key, record): &(RecordKey, Arc<Record>)| {
+        let brought = record.as_lww()?;
+        let name = key.with_sort_key(&[]);
+        let head = held(&name)?;
+        let head = head.as_lww()?;
+        let overrides = if key.is_field() {
+            is_of_other_type(brought, head)
+        } else {
+            *key == name
+                && matches!(head.payload, Payload::HashHead | Payload::SetHead)
+                && head.timestamp > brought.timestamp
+                && (&head.payload, head.expires_at()) != (&brought.payload, brought.expires_at())
+        };
+        overrides.then_some(name)
+    };
+    let mut names = Vec::from_iter(records.iter().filter_map(overriding));
+    names.dedup();
+    names
+}
+
+/// True for a hash's field under the later head of a set, and for a set's member under that of a hash.
+fn is_of_other_type(field: &LwwRecord, head: &LwwRecord) -> bool {
+    let other = if field.payload == Payload::Member {
+        Payload::HashHead
+    } else {
+        Payload::SetHead
+    };
+    head.payload == other && head.timestamp.hlc > field.highest()
+}
+
 /// Turns sorted records into those to write. `held` gives what the replicas have under a name, and the clock of the
-/// last `FLUSHDB` there.
+/// last `FLUSHDB` there. `emptied` are those of the [`overriding_heads`] that have no field.
 ///
 /// # Errors
 /// A merged record would exceed a limit.
@@ -70,6 +105,7 @@ pub(crate) fn reconcile(
     records: &mut Records,
     lifetimes: &[Lifetime],
     held: impl Fn(&RecordKey) -> (Option<Arc<Record>>, Hlc),
+    emptied: &[RecordKey],
     bucket: &Bucket,
     site: &mut Site,
 ) -> Result<(), Failure> {
@@ -84,7 +120,11 @@ pub(crate) fn reconcile(
         }
         if heads.last().is_none_or(|head| head.name.as_bytes() != key.group()) {
             let name = key.with_sort_key(&[]);
-            heads.push(ImportedHead::new(held(&name).0, name, wall));
+            let mut head = ImportedHead::new(held(&name).0, name, wall);
+            if emptied.contains(&head.name) {
+                head.delete(site);
+            }
+            heads.push(head);
         }
         let head = heads.last_mut().expect("it was just added");
         if !is_head {
@@ -142,6 +182,12 @@ impl ImportedHead {
         self.registers.merge(registers);
     }
 
+    /// Makes the head of an emptied key a tombstone. It hides no field, since another import may be adding some.
+    fn delete(&mut self, site: &mut Site) {
+        self.write(&self.merged.taking_all().without_floor());
+        self.write(&stamped_anew(&LwwRecord::default(), self.merged.highest(), site));
+    }
+
     /// Leaves out a string, a counter or an expiry that is older than a field of the hash. The head's timestamp does
     /// not tell: it lies just above what its writer has read.
     fn spare_newer_fields(&self, record: &mut Arc<Record>, cleared_at: Hlc, wall: Wall) {
@@ -192,7 +238,8 @@ impl ImportedHead {
         let wall = site.now.wall;
         let brought = record.as_lww().expect("its kind was checked");
         let is_observed = brought.observed_writes().next().is_some();
-        if lifetime.has_ended(wall) || (self.is_brought_expired && !is_observed) {
+        let is_replaced = is_of_other_type(brought, &self.merged) && self.merged.is_visible(wall, cleared_at);
+        if is_replaced || lifetime.has_ended(wall) || (self.is_brought_expired && !is_observed) {
             *record = held.map_or_else(|| Arc::new(Record::Lww(LwwRecord::default())), Arc::clone);
             return Ok(());
         }

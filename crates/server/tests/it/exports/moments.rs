@@ -12,12 +12,18 @@ use crate::harness::{Cluster, Reply, Resp, TORC, done, err, eventually, torc, to
 const KEYS: usize = 2_500;
 const LIBRARY: &[u8] = b"#!lua name=lib\nredis.register_function('seven', function() return 7 end)";
 
-/// Runs `torc` through a relay, which calls `before` with the number of each request for a part of a snapshot.
-pub(super) fn relayed(cluster: &Cluster, words: &[&str], mut before: impl FnMut(usize)) -> Output {
+/// Runs `torc` through a relay, which calls `before` with the number of each request for a part of a snapshot. The
+/// relay leads to the first node, and `torc` knows the others too.
+pub fn relayed(cluster: &Cluster, words: &[&str], mut before: impl FnMut(usize)) -> Output {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
     let address = listener.local_addr().expect("bound").to_string();
     let mut command = Command::new(TORC);
-    command.args(["--addr", &address]).args(words);
+    let others = cluster.nodes[1..]
+        .iter()
+        .map(|node| format!(",{}", node.http_address()));
+    command
+        .args(["--addr", &(address + &String::from_iter(others))])
+        .args(words);
     let running = thread::spawn(move || command.output().expect("torc starts"));
     listener.set_nonblocking(true).expect("a socket");
     let mut parts = 0;
@@ -28,7 +34,9 @@ pub(super) fn relayed(cluster: &Cluster, words: &[&str], mut before: impl FnMut(
             continue;
         };
         client.set_nonblocking(false).expect("a socket");
-        let mut node = TcpStream::connect(cluster[0].http_address()).expect("the node listens");
+        let Ok(mut node) = TcpStream::connect(cluster[0].http_address()) else {
+            continue;
+        };
         let [mut from, mut to] = [&node, &client].map(|stream| stream.try_clone().expect("a socket"));
         thread::spawn(move || {
             drop(std::io::copy(&mut from, &mut to));
