@@ -66,7 +66,7 @@ fn deleted_siblings_come_back_once_and_a_newer_value_stays() {
     };
     // Two of the nodes are no replicas of the key.
     for node in cluster.names.clone() {
-        cluster.ask(node, delete(DEFAULT, "cart", PutContext::Blind));
+        cluster.ask(node, delete(DEFAULT, "cart", PutContext::ReadFirst));
         assert!(cluster.get(node, DEFAULT, "cart").siblings.is_empty());
         for _ in 0..2 {
             assert_eq!(values_after_import(&mut cluster, node), ["bread", "tea"]);

@@ -115,6 +115,7 @@ fn body_of(operation: &Operation) -> Vec<u8> {
         Endpoint::BeginBackup | Endpoint::VerifyBackup | Endpoint::LoadEtcd => b"{}".to_vec(),
         Endpoint::PlanRestore | Endpoint::Restore => br#"{"backup":"latest","all":true}"#.to_vec(),
         Endpoint::ImportRecords => br#"{"items":[]}"#.to_vec(),
+        Endpoint::ReadSnapshot => Vec::new(),
         Endpoint::Redis => br#"{"commands":[["PING"]]}"#.to_vec(),
         Endpoint::CreateUser => b"{\"name\":\"shop\"}".to_vec(),
         _ => b"{\"operations\":[]}".to_vec(),
