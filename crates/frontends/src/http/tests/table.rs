@@ -43,7 +43,9 @@ const EVERY_PARAMETER: [Parameter; 25] = [
 fn path(resource: &Resource) -> String {
     match resource.tail {
         Tail::Nothing => resource.prefix.to_owned(),
-        Tail::Bucket if resource.prefix == "/v1/watch/" => format!("{}strong", resource.prefix),
+        Tail::Bucket if ["/v1/watch/", "/v1/snapshot/", "/v1/revision/"].contains(&resource.prefix) => {
+            format!("{}strong", resource.prefix)
+        }
         Tail::Bucket if resource.prefix == "/v1/etcd/" => format!("{}k8s", resource.prefix),
         Tail::Bucket => format!("{}default", resource.prefix),
         Tail::BucketAndKey if resource.prefix == "/v1/locks/" => format!("{}strong/some/key", resource.prefix),
@@ -113,6 +115,7 @@ fn body_of(operation: &Operation) -> Vec<u8> {
         Endpoint::BeginBackup | Endpoint::VerifyBackup | Endpoint::LoadEtcd => b"{}".to_vec(),
         Endpoint::PlanRestore | Endpoint::Restore => br#"{"backup":"latest","all":true}"#.to_vec(),
         Endpoint::ImportRecords => br#"{"items":[]}"#.to_vec(),
+        Endpoint::ReadSnapshot => Vec::new(),
         Endpoint::Redis => br#"{"commands":[["PING"]]}"#.to_vec(),
         Endpoint::CreateUser => b"{\"name\":\"shop\"}".to_vec(),
         _ => b"{\"operations\":[]}".to_vec(),
