@@ -11,7 +11,8 @@ use torc_core::base::id::{self, ActorEpoch, BucketId, Epoch, NodeId, PartitionId
 use torc_core::base::time::{Hlc, Wall};
 use torc_core::model::causality::codec;
 use torc_core::model::key::RecordKey;
-use torc_core::model::storage::ReplicaState::{self, Clearing, Complete, Copying, Rebuilding};
+use torc_core::model::loss::LostRanges;
+use torc_core::model::storage::ReplicaState::{self, Clearing, Complete, Copying, Outdated, Rebuilding};
 use torc_core::model::storage::{
     BootState, CleanMarker, Generation, HintMemory, LINEAGE_MAX, Meta, PeerMemory, Range, ScrubMemory, StoredHole,
     Write,
@@ -32,6 +33,9 @@ const CLOCK_MARK_PEER: NodeId = NodeId(u32::MAX);
 const RECENT_BOOTS: usize = LINEAGE_MAX / 2;
 /// A replica's states, stored as 1, 2 and so on.
 const REPLICA_STATES: [ReplicaState; 4] = [Complete, Rebuilding, Copying, Clearing];
+/// An outdated replica is stored as one that is being cleared, followed by this. Earlier releases ignore the mark, and
+/// so delete the records too.
+const OUTDATED_MARK: &[u8] = &[1];
 
 /// An encoded fact.
 ///
@@ -45,13 +49,15 @@ const REPLICA_STATES: [ReplicaState; 4] = [Complete, Rebuilding, Copying, Cleari
 /// m  a clean stop                                       the fields of `CleanMarker`      the Merkle trees
 /// p  a peer's boots         node u32                    the fields of `PeerMemory`
 /// p  the clock's mark       ff ff ff ff                 the mark, six zeros
-/// c  a replica              partition u16, bucket u32   its state                        its hole, if it has one
+/// c  a replica              partition u16, bucket u32   its state                        its hole or mark, if any
+/// r  its lost ranges        partition u16, bucket u32                                    `LostRanges`, encoded
 /// h  a partition's head     its name                    when it was cleared
 /// g  a GC generation        partition u16, bucket u32   the fields of `Generation`
 /// s  the scrub                                          when a pass began, and ended     0, or 1 and its position
 /// k  a hint                 node u32, a name            when it was last changed         the encoded record
 /// ```
 ///
+/// - The kinds `a` and `l` are taken by apply markers and Raft logs.
 /// - The slots from `LINEAGE_MAX` on are only for release 0.4.0: see [`Facts::repeated_boots`].
 /// - [`CleanMarker`] lets the next boot go on numbering writes where this one stopped.
 /// - [`PeerMemory`] has the numbers and nonces of the peer's boots that this node has heard of.
@@ -123,6 +129,9 @@ pub(crate) fn stored(meta: &Meta) -> StoredFact {
             StoredFact::new(b'p', &CLOCK_MARK_PEER.0.to_be_bytes(), &[mark.0, 0, 0, 0, 0, 0, 0], &[])
         }
         Meta::ReplicaState(partition, bucket, None) => StoredFact::removed(b'c', &of_place(*partition, *bucket)),
+        Meta::ReplicaState(partition, bucket, Some(Outdated)) => {
+            stored_replica(*partition, *bucket, Clearing, OUTDATED_MARK)
+        }
         Meta::ReplicaState(partition, bucket, Some(replica_state)) => {
             stored_replica(*partition, *bucket, *replica_state, &[])
         }
@@ -132,6 +141,12 @@ pub(crate) fn stored(meta: &Meta) -> StoredFact {
             let end: &[u8] = range.end.as_deref().unwrap_or_default();
             let rest = [&hole.boot.to_le_bytes()[..], &length[..], &range.start[..], end].concat();
             stored_replica(*partition, range.bucket, Rebuilding, &rest)
+        }
+        Meta::Lost(partition, bucket, lost) if lost.is_empty() => {
+            StoredFact::removed(b'r', &of_place(*partition, *bucket))
+        }
+        Meta::Lost(partition, bucket, lost) => {
+            StoredFact::new(b'r', &of_place(*partition, *bucket), &[], &lost.encode())
         }
         Meta::Hint(hint) => {
             let record = codec::encode(&hint.record);
@@ -297,10 +312,14 @@ impl Facts {
             }
             (b'c', &[at @ (1..)]) => {
                 let place = place(of_what)?;
-                let replica_state = *REPLICA_STATES.get(at as usize - 1)?;
+                let replica_state = match *REPLICA_STATES.get(at as usize - 1)? {
+                    Clearing if rest == OUTDATED_MARK => Outdated,
+                    other => other,
+                };
                 state.replica_states.push((place, replica_state));
                 state.holes.extend(hole(place.1, rest).map(|hole| (place, hole)));
             }
+            (b'r', &[]) => state.lost.push((place(of_what)?, LostRanges::decode(rest).ok()?)),
             (b'h', &[at]) => state.cleared.push((RecordKey::from_bytes(of_what)?, Hlc(at))),
             (b'g', &[pinned, collected, epoch]) => {
                 let (partition, bucket) = place(of_what)?;
@@ -458,6 +477,26 @@ mod tests {
             assert_eq!(facts.state.replica_states, [(place, Rebuilding)]);
             assert_eq!(facts.state.holes, holes);
         }
+    }
+
+    #[test]
+    fn lost_ranges_and_outdated_replicas_have_these_forms_for_ever() {
+        let place = (PartitionId(1), BucketId(2));
+        let lost = LostRanges::undated([Range {
+            bucket: place.1,
+            ..range()
+        }]);
+        let ranges = stored(&Meta::Lost(place.0, place.1, lost.clone()));
+        assert_eq!(ranges.name, b"\xff\xff\xff\xffr\0\x01\0\0\0\x02");
+        assert_eq!(opened(&ranges.value), Some((vec![], &lost.encode()[..])));
+        let outdated = stored(&Meta::ReplicaState(place.0, place.1, Some(Outdated)));
+        assert_eq!(opened(&outdated.value), Some((vec![4], &[1][..])));
+        let mut facts = Facts::default();
+        for fact in [ranges, outdated] {
+            assert_eq!(facts.read(&fact.name, &fact.value), Some(()));
+        }
+        assert_eq!(facts.state.lost, [(place, lost)]);
+        assert_eq!(facts.state.replica_states, [(place, Outdated)]);
     }
 
     #[test]

@@ -23,6 +23,8 @@ use crate::error::{Error, Result};
 const VERSION: u32 = 4;
 /// An available bucket is saved in this many equal ranges of its keys' hashes, regardless of the cluster's partitions.
 pub(crate) const RANGES: usize = 32;
+/// Why a bucket that was saved is not whole.
+pub(crate) const LOST_KEYS: &str = "some of its keys are lost, since no replica has a good copy";
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Manifest {
@@ -38,7 +40,8 @@ pub struct Manifest {
     /// The id of the key with which the backup is encrypted.
     pub key: Option<String>,
     pub buckets: Vec<SavedBucket>,
-    /// The buckets that could not be saved, each with the reason.
+    /// The buckets that could not be saved whole, each with the reason. One that is in `buckets` too lacks only its lost
+    /// keys.
     pub missing: BTreeMap<String, String>,
     /// The buckets that were read in one data centre alone, since no quorum of all their replicas answered.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -185,6 +188,19 @@ impl Manifest {
     pub fn id(&self) -> &str {
         let name = self.path.rsplit('/').next().unwrap_or_default();
         name.trim_end_matches(".manifest")
+    }
+
+    /// Says what a backup with `missing` buckets lacks.
+    #[must_use]
+    pub fn gaps(&self) -> String {
+        let gaps = self.missing.iter().map(|(name, why)| {
+            if self.buckets.iter().any(|bucket| bucket.name == *name) {
+                format!("the lost keys of bucket '{name}'")
+            } else {
+                format!("bucket '{name}' ({why})")
+            }
+        });
+        format!("partial: it restores all but {}", Vec::from_iter(gaps).join(", "))
     }
 
     pub(crate) fn folder(&self) -> &str {

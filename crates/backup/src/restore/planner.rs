@@ -109,6 +109,9 @@ impl Backups<'_> {
                 ));
                 continue;
             }
+            if let Some(why) = manifest.missing.get(&saved.name) {
+                (planned.notes).push(format!("The backup of bucket '{}' is partial: {why}.", saved.name));
+            }
             if manifest.partial.contains(&saved.name) {
                 planned.notes.push(format!(
                     "Bucket '{}' was read in one data centre alone, and may lack the writes of the others.",

@@ -26,12 +26,23 @@ use crate::task::worker::{Worker, options};
 const RANGE_SHIFT: u32 = u64::BITS - RANGES.ilog2();
 const PAGE_RECORDS: u32 = 1_000;
 
+/// What was saved of one hash range.
+pub(super) struct RangeCopy {
+    pub files: SavedRange,
+    /// Some of its records are lost, and were left out.
+    pub has_lost: bool,
+}
+
 /// Reads the records of one hash range, page by page.
 struct Walk<'a> {
     worker: &'a Worker,
     bucket: &'a Bucket,
     range: u64,
     quorum: QuorumSize,
+    /// Lost records are left out, instead of failing the walk.
+    skips_lost: bool,
+    /// Some of the range's records are lost.
+    has_lost: bool,
     /// The storage key at which the next page begins; `None` at the end of the range.
     next: Option<Bytes>,
     /// The name of the last record that was returned.
@@ -46,7 +57,7 @@ pub(super) async fn save_or_part(
     range: usize,
     data_centres: &BTreeSet<DcId>,
     is_partial: &mut bool,
-) -> Result<SavedRange> {
+) -> Result<RangeCopy> {
     let why = match *is_partial {
         true => None,
         false => match save(to, bucket, range, QuorumSize::Quorum).await {
@@ -68,18 +79,21 @@ async fn site_that_answers(worker: &Worker, bucket: &Bucket, range: usize, all: 
     let start = RecordKey::range_start(bucket.id, (range as u64) << RANGE_SHIFT);
     let in_each = all.iter().copied().map(QuorumSize::QuorumIn);
     for quorum in [QuorumSize::LocalQuorum].into_iter().chain(in_each) {
-        if worker.succeeds(read(bucket, start.clone(), 1, quorum)).await {
+        if worker
+            .succeeds(read(bucket, start.clone(), KeysWant::Readable(1), quorum))
+            .await
+        {
             return quorum;
         }
     }
     QuorumSize::LocalQuorum
 }
 
-fn read(bucket: &Bucket, start: Bytes, records: u32, quorum: QuorumSize) -> Command {
+fn read(bucket: &Bucket, start: Bytes, want: KeysWant, quorum: QuorumSize) -> Command {
     Command::Keys(Keys {
         bucket: bucket.id,
         start: KeysStart::At(start),
-        want: KeysWant::Whole(records),
+        want,
         options: Options {
             read: Some(quorum),
             // A strict read counts the replicas of all data centres.
@@ -89,22 +103,30 @@ fn read(bucket: &Bucket, start: Bytes, records: u32, quorum: QuorumSize) -> Comm
     })
 }
 
-pub(super) async fn save(
-    to: &Destination<'_>,
-    bucket: &Bucket,
-    range: usize,
-    quorum: QuorumSize,
-) -> Result<SavedRange> {
+pub(super) async fn save(to: &Destination<'_>, bucket: &Bucket, range: usize, quorum: QuorumSize) -> Result<RangeCopy> {
     let mut walk = Walk {
         worker: to.worker,
         bucket,
         range: range as u64,
         quorum,
+        skips_lost: to.skips_lost,
+        has_lost: false,
         next: Some(RecordKey::range_start(bucket.id, (range as u64) << RANGE_SHIFT)),
         last: Vec::new(),
     };
+    let files = write(to, &mut walk).await?;
+    Ok(RangeCopy {
+        files,
+        has_lost: walk.has_lost,
+    })
+}
+
+async fn write(to: &Destination<'_>, walk: &mut Walk<'_>) -> Result<SavedRange> {
     let mut records = RecordWriter::new(to.worker, to.folder, to.id);
-    let Some(full) = to.base.and_then(|base| base.bucket(bucket.id.0)?.range(range)) else {
+    let Some(full) = to
+        .base
+        .and_then(|base| base.bucket(walk.bucket.id.0)?.range(walk.range as usize))
+    else {
         let mut hashes = RecordWriter::new(to.worker, to.folder, to.id);
         while let Some(page) = walk.page().await? {
             for (name, record) in page {
@@ -151,11 +173,18 @@ impl Walk<'_> {
         let range = self.range;
         let is_inside = |hash: u64| hash >> RANGE_SHIFT == range;
         let Some(start) = self.next.take() else { return Ok(None) };
-        let read = read(bucket, start, PAGE_RECORDS, self.quorum);
+        let want = if self.skips_lost {
+            KeysWant::Readable
+        } else {
+            KeysWant::Whole
+        };
+        let read = read(bucket, start, want(PAGE_RECORDS), self.quorum);
         let Outcome::Keys(page) = self.worker.run(&read).await? else {
             unreachable!("a walk is answered with keys")
         };
-        self.next = (page.next).filter(|next| RecordKey::hash_from(bucket.id, next).is_some_and(is_inside));
+        let is_in_range = |name: &Bytes| RecordKey::hash_from(bucket.id, name).is_some_and(is_inside);
+        self.next = page.next.filter(is_in_range);
+        self.has_lost |= page.first_lost.as_ref().is_some_and(is_in_range);
         let mut records = Vec::with_capacity(page.items.len());
         for item in page.items {
             let key = RecordKey::new(

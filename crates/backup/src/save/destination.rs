@@ -11,4 +11,6 @@ pub(super) struct Destination<'a> {
     pub id: &'a str,
     /// The earlier backup that it builds on; `None` for a full backup.
     pub base: Option<&'a Manifest>,
+    /// An available bucket is saved without its lost records, instead of being left out.
+    pub skips_lost: bool,
 }

@@ -14,7 +14,9 @@ use torc_core::cluster::backups::{Job, JobKind, Task};
 use torc_core::model::quorum::QuorumSize;
 
 use crate::error::{Error, Result, unknown_job};
-use crate::format::manifest::{Binary, Content, Manifest, RANGES, SavedBucket, SavedFile, SavedGroup, SavedRange};
+use crate::format::manifest::{
+    Binary, Content, LOST_KEYS, Manifest, RANGES, SavedBucket, SavedFile, SavedGroup, SavedRange,
+};
 use crate::format::names::{self, folder_of, number_in};
 use crate::save::destination::Destination;
 use crate::save::plan::{BackupPlan, Step};
@@ -39,13 +41,16 @@ struct Index {
     groups: BTreeMap<u32, SavedGroup>,
     ranges: BTreeMap<u32, SavedRange>,
     missing: BTreeMap<u32, String>,
+    /// The buckets that were saved without their lost records.
+    #[serde(default)]
+    lost: BTreeSet<u32>,
 }
 
 impl BackupPlan {
     /// Runs a task of the job, and returns its result. `cluster` is the node's current view of the cluster.
     ///
     /// # Errors
-    /// Why the backup has failed. The last task also fails if the backup lacks a bucket.
+    /// Why the backup has failed. The last task also fails if the backup lacks a bucket or lost keys.
     pub async fn run(&self, worker: &Worker, cluster: &Cluster, job: &Job, task: usize, now_ms: u64) -> Result<Bytes> {
         let step = self.steps().get(task).copied().ok_or_else(unknown_job)?;
         if worker.archive.keys.id() != self.key {
@@ -65,6 +70,8 @@ impl BackupPlan {
             folder: base.as_ref().map_or(&own_folder, Manifest::folder),
             id: &job.backup,
             base: base.as_ref(),
+            // A node of 0.5.0 might write the manifest, and would call the bucket whole.
+            skips_lost: cluster.has_feature(features::RELEASE_0_6),
         };
         match step {
             Step::Manifest => self.write_manifest(&to, cluster, job, now_ms).await?,
@@ -115,7 +122,10 @@ impl BackupPlan {
                         false => available::save(to, bucket, range, QuorumSize::Quorum).await,
                     };
                     partial.extend(is_partial.then_some(id));
-                    saved.map(|it| drop(index.ranges.insert(id, it)))
+                    saved.map(|copy| {
+                        index.lost.extend(copy.has_lost.then_some(id));
+                        index.ranges.insert(id, copy.files);
+                    })
                 }
                 _ => (consistent::save(to, bucket.id, self.feed_ms).await).map(|it| drop(index.groups.insert(id, it))),
             };
@@ -147,6 +157,7 @@ impl BackupPlan {
             let index: Index = serde_json::from_slice(&file).map_err(|_| unknown_job())?;
             all.groups.extend(index.groups);
             all.missing.extend(index.missing);
+            all.lost.extend(index.lost);
             (index.ranges.into_iter()).for_each(|(id, range)| ranges.entry(id).or_default().push(range));
         }
         let catalog = cluster.catalog();
@@ -188,6 +199,9 @@ impl BackupPlan {
             if content.is_some() && partial.contains(&id) {
                 manifest.partial.push(name.clone());
             }
+            if content.is_some() && all.lost.contains(&id) {
+                manifest.missing.insert(name.clone(), LOST_KEYS.into());
+            }
             match content {
                 Some(content) => manifest.buckets.push(SavedBucket {
                     name,
@@ -205,21 +219,14 @@ impl BackupPlan {
         archive.put_manifest(&manifest).await
     }
 
-    /// Reads the backup back, marks it as verified unless it lacks a bucket, and deletes expired backups.
+    /// Reads the backup back, marks it as verified unless it lacks something, and deletes expired backups.
     async fn conclude(&self, to: &Destination<'_>, cluster: &Cluster, now_ms: u64) -> Result<()> {
         let archive = &to.worker.archive;
         let stem = format!("{}/{}", to.folder, to.id);
         let manifest = archive.manifest(&format!("{stem}.manifest"), false).await?;
         verify(to.worker, &manifest, true).await?;
         if !manifest.missing.is_empty() {
-            let lacks = manifest
-                .missing
-                .iter()
-                .map(|(name, why)| format!("bucket '{name}' ({why})"));
-            let lacks = Vec::from_iter(lacks).join(", ");
-            return Err(Error::Refused(format!(
-                "the backup is partial: it restores all but {lacks}"
-            )));
+            return Err(Error::Refused(format!("the backup is {}", manifest.gaps())));
         }
         archive
             .put(&format!("{stem}.verified"), Bytes::from_static(b"verified\n"))

@@ -28,7 +28,7 @@ pub(super) fn list(config: &Path) -> Result<BackupsView, Failure> {
 }
 
 pub(super) fn verify(config: &Path, request: &Verification, session: &Session) -> Result<(), Failure> {
-    let (id, records) = at_target(config, async |archive| {
+    let (id, records, state) = at_target(config, async |archive| {
         let found = archive
             .list()
             .await?
@@ -45,11 +45,16 @@ pub(super) fn verify(config: &Path, request: &Verification, session: &Session) -
             progress.add(more, more);
             if let Ok(verdict) = ended {
                 let records = progress.finish(true);
-                return verdict.map(|()| (found.id, records));
+                let state = if manifest.missing.is_empty() {
+                    "sound".into()
+                } else {
+                    format!("intact, but {}", manifest.gaps())
+                };
+                return verdict.map(|()| (found.id, records, state));
             }
         }
     })?;
-    let words = one_line(format!("The backup {id} is sound: {records} records."));
+    let words = one_line(format!("The backup {id} is {state}: {records} records."));
     session.tell(&json!({ "backup": id, "state": "done", "records": records }), &words);
     Ok(())
 }

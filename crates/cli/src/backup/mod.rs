@@ -225,7 +225,14 @@ fn row(backup: &BackupView) -> [String; 6] {
             backup.error.clone().unwrap_or_default(),
         ];
     };
-    let state = match Vec::from_iter(content.missing.keys().cloned()) {
+    let gap = |name: &String| {
+        if content.buckets.contains(name) {
+            format!("lost keys of {name}")
+        } else {
+            name.clone()
+        }
+    };
+    let state = match Vec::from_iter(content.missing.keys().map(gap)) {
         missing if !missing.is_empty() => format!("partial: lacks {}", missing.join(", ")),
         _ if backup.verified && !content.partial.is_empty() => {
             format!("partial: has {} of one data centre", content.partial.join(", "))

@@ -139,6 +139,7 @@ fn notes(plan: &RestorePlan, request: &Restore) -> Vec<String> {
     } else {
         Default::default()
     };
+    let missing = missing.filter(|(name, _)| !plan.content.buckets.contains(name));
     let missing = missing.map(|(name, why)| format!("{name} is NOT in the backup: {why}"));
     missing.chain(plan.notes.iter().cloned()).collect()
 }

@@ -117,25 +117,25 @@ pub(crate) fn is_able_to_stamp(command: &Command, site: &Site) -> bool {
         && !is_unreadable_here(command, site)
 }
 
-/// True if what the command changes is known to be damaged on this node, and other replicas have copies.
+/// True if what the command changes is outdated or known to be damaged on this node, and other replicas have copies.
 #[must_use]
 pub(crate) fn is_unreadable_here(command: &Command, site: &Site) -> bool {
-    if site.damage.is_empty() {
+    if site.damage.is_empty() && !site.replica_states.has_outdated() {
         return false;
     }
     let is_clear = matches!(command, Command::Put(put) if put.action == PutAction::ClearPartition);
     let Some((target, _)) = command.write() else {
         return false;
     };
-    if is_clear {
-        return false;
-    }
     let Some(bucket) = site.catalog.bucket(target.bucket) else {
         return false;
     };
     let key = site.record_key(bucket, &target.key, &target.sort);
+    if site.replica_states.is_outdated(site.routing.place_of(&key)) {
+        return true;
+    }
     // No other replica could take over: the write replaces the lost record here, or is refused.
-    if site.is_beyond_repair(&key) {
+    if is_clear || site.is_beyond_repair(&key) {
         return false;
     }
     // An update writes a Redis key's main record and its hash fields together, so damage to any of them counts.

@@ -361,6 +361,24 @@ torc_txn::planted_bugs! {
     DamageUnsaid: Scenario("copies::a_record_of_the_source_is_damaged"),
     /// The rebuild of a damaged range leaves its last record out.
     HoleEndsEarly: Scenario("damage::a_damaged_file_ends_with_the_record"),
+    /// The keys of a range that all replicas have lost read as absent.
+    LostRangeReadsAsAbsent: Scenario("losses::a_block_is_corrupt_at_all_replicas"),
+    /// A restart forgets the lost ranges.
+    LostRangeUnsaved: Scenario("losses::a_block_is_corrupt_at_all_replicas"),
+    /// The target of a move does not take over the lost ranges of its source.
+    LostRangeNotInherited: Scenario("losses::a_block_is_corrupt_at_all_replicas"),
+    /// A walk over a bucket's keys passes a lost range without an error.
+    ScanSkipsLostRange: Scenario("losses::a_block_is_corrupt_at_all_replicas"),
+    /// A hash of which only fields are lost reads as whole.
+    LostFieldsUnnoticed: Scenario("losses::a_field_is_corrupt_at_all_replicas"),
+    /// Tombstone GC collects the only proof that a key in a lost range was deleted since.
+    LostRangeCollected: Scenario("losses::a_lost_key_is_deleted"),
+    /// A restored disk deletes its outdated records before it has fetched anything.
+    OutdatedDeletedFirst: Scenario("losses::an_old_disk_waits_for_its_replacement"),
+    /// A replica answers reads with the outdated records of its restored disk.
+    OutdatedRecordsShow: Scenario("losses::an_old_disk_waits_for_its_replacement"),
+    /// A restored disk merges its outdated records with their replacements.
+    OutdatedRecordMerged: Scenario("losses::an_old_disk_waits_for_its_replacement"),
     /// A target goes on copying onto a full disk.
     FullStillCopies: Scenario("copies::the_disk_of_the_target_fills"),
     /// The budget of background work is never cut.

@@ -270,6 +270,8 @@ pub enum KeysWant {
     /// Every record with something to show, whole, about this many. The head of a Redis hash comes before those of its
     /// fields that the page has.
     Whole(u32),
+    /// As `Whole`, but lost records are left out instead of failing the walk, and the page says so.
+    Readable(u32),
     /// The number of keys that `Keys` would give, as far as one page reads.
     Count {
         /// The walk ends before this placement hash.
@@ -282,7 +284,7 @@ impl KeysWant {
     #[must_use]
     pub fn limit(self) -> u32 {
         match self {
-            Self::Records(limit) | Self::Keys(limit) | Self::Whole(limit) => limit,
+            Self::Records(limit) | Self::Keys(limit) | Self::Whole(limit) | Self::Readable(limit) => limit,
             Self::Count { .. } => PAGE_ITEMS_MAX,
         }
     }
@@ -292,7 +294,7 @@ impl KeysWant {
     pub(crate) fn end(self) -> Option<u64> {
         match self {
             Self::Count { end } => end,
-            Self::Records(_) | Self::Keys(_) | Self::Whole(_) => None,
+            Self::Records(_) | Self::Keys(_) | Self::Whole(_) | Self::Readable(_) => None,
         }
     }
 }
@@ -448,7 +450,7 @@ impl Command {
             | Self::Put(Put { target, options, .. })
             | Self::Update(UpdateKey { target, options, .. })
             | Self::View(ViewKey { target, options, .. }) => (target.bucket, options),
-            Self::Keys(keys) if matches!(keys.want, KeysWant::Whole(_)) => return,
+            Self::Keys(keys) if matches!(keys.want, KeysWant::Whole(_) | KeysWant::Readable(_)) => return,
             Self::List(List { bucket, options, .. }) | Self::Keys(Keys { bucket, options, .. }) => (*bucket, options),
             Self::Batch(_) | Self::Clear(_) | Self::Inspect(_) | Self::Import(_) | Self::Call(_) => return,
         };
@@ -476,7 +478,7 @@ impl Command {
             Self::Call(call) => call.job.requests(),
             Self::Update(key) => key.update.steps().len() as u32,
             Self::Inspect(_) => 0,
-            Self::Keys(keys) if matches!(keys.want, KeysWant::Whole(_)) => 0,
+            Self::Keys(keys) if matches!(keys.want, KeysWant::Whole(_) | KeysWant::Readable(_)) => 0,
             _ => 1,
         }
     }

@@ -7,6 +7,7 @@ pub(crate) mod digest;
 pub mod hashes;
 pub mod key;
 pub mod keyspace;
+pub mod loss;
 pub mod outcome;
 pub mod outline;
 pub(crate) mod question;

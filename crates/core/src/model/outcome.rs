@@ -175,6 +175,8 @@ pub struct KeysPage {
     /// Where the next page begins, as a cursor of SCAN (`KeysStart::AboveHash`); 0 at the end. `None`: the page ends
     /// where no such cursor can stand, as among the fields of one hash.
     pub next_hash: Option<u64>,
+    /// For `KeysWant::Readable`: where the first lost range or record begins that the page has passed.
+    pub first_lost: Option<Bytes>,
     /// The weakest quorum of the page's reads.
     pub answered: Answered,
 }

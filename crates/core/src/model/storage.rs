@@ -18,6 +18,7 @@ use crate::model::bucket::{Durability, StorageClass};
 use crate::model::causality::{Record, codec};
 use crate::model::hashes::HashRange;
 use crate::model::key::RecordKey;
+use crate::model::loss::LostRanges;
 use crate::model::outline::ScanFronts;
 use crate::model::summary::{Summarize, Summary};
 
@@ -50,6 +51,35 @@ impl Range {
             bucket: key.bucket(),
             start,
             end: Some(end),
+        }
+    }
+
+    #[must_use]
+    pub(crate) fn contains(&self, key: &RecordKey) -> bool {
+        let name = key.as_bytes();
+        key.bucket() == self.bucket && &self.start[..] <= name && self.end.as_ref().is_none_or(|end| name < &end[..])
+    }
+
+    /// The names that lie in both ranges; `None` if there are none.
+    #[must_use]
+    pub(crate) fn overlap(&self, other: &Self) -> Option<Self> {
+        let start = (&self.start).max(&other.start);
+        let end = self.end.iter().chain(&other.end).min();
+        (self.bucket == other.bucket && end.is_none_or(|end| start < end)).then(|| Self {
+            bucket: self.bucket,
+            start: start.clone(),
+            end: end.cloned(),
+        })
+    }
+
+    /// The smallest range that includes both, which are of one bucket.
+    #[must_use]
+    pub(crate) fn spanning(&self, other: &Self) -> Self {
+        let ends = self.end.clone().zip(other.end.clone());
+        Self {
+            bucket: self.bucket,
+            start: (&self.start).min(&other.start).clone(),
+            end: ends.map(|(one, another)| one.max(another)),
         }
     }
 
@@ -268,6 +298,8 @@ pub enum Meta {
     /// The state [`ReplicaState::Rebuilding`] for a replica that lacks only this range of its partition. The replica's
     /// next state replaces it. A store may forget the range, and then the whole partition is rebuilt.
     Hole(PartitionId, Box<StoredHole>),
+    /// All lost ranges of a partition of a bucket. Needs [`crate::base::features::RELEASE_0_6`].
+    Lost(PartitionId, BucketId, LostRanges),
     /// Where the scrub is.
     Scrub(ScrubMemory),
     /// A hint. It replaces an earlier one for the same replica and name.
@@ -293,6 +325,17 @@ pub enum ReplicaState {
     Copying,
     /// Obsolete records are being removed. Nothing is written there until they are gone.
     Clearing,
+    /// Its records are from a restored disk, and may have been deleted since. Until they are replaced, it shows none of
+    /// them and takes no writes.
+    Outdated,
+}
+
+impl ReplicaState {
+    /// True for a replica that other replicas have yet to fill again.
+    #[must_use]
+    pub fn is_rebuilding(self) -> bool {
+        matches!(self, Self::Rebuilding | Self::Outdated)
+    }
 }
 
 /// The progress of tombstone GC in a partition of a bucket at one replica. A generation numbers one round of
@@ -599,6 +642,8 @@ pub struct BootState {
     pub replica_states: Vec<(Place, ReplicaState)>,
     /// The replicas whose state was stored as a [`Meta::Hole`], each with the range that it lacks.
     pub holes: Vec<(Place, StoredHole)>,
+    /// The ranges of each replica of which no replica has all records.
+    pub lost: Vec<(Place, LostRanges)>,
     /// For each partition that FLUSHDB has cleared: the key of its head record, and the clock up to which its records
     /// are gone.
     pub cleared: Vec<(RecordKey, Hlc)>,
@@ -625,9 +670,7 @@ impl BootState {
     /// True if some copy was being rebuilt when the node stopped.
     #[must_use]
     pub fn is_rebuilding(&self) -> bool {
-        self.replica_states
-            .iter()
-            .any(|held| held.1 == ReplicaState::Rebuilding)
+        self.replica_states.iter().any(|held| held.1.is_rebuilding())
     }
 }
 

@@ -33,7 +33,7 @@ impl Node {
     /// How many records, and ranges of unknown records, are known to have no good copy at any replica.
     #[must_use]
     pub fn losses(&self) -> usize {
-        self.site.damage.losses()
+        self.site.damage.losses() + self.site.losses.count() + self.replacement.stuck()
     }
 
     /// How many of [`Node::losses`] are single records.
@@ -148,6 +148,7 @@ impl Node {
                 self.give_up(&ranges);
             } else {
                 self.unrepairable.files.insert(file, ranges);
+                self.site.losses.kept_blocks = self.unrepairable.files.values().flatten().cloned().collect();
             }
         }
     }
@@ -155,6 +156,12 @@ impl Node {
     /// An operator accepts the losses that this node knows of.
     pub(super) fn drop_lost(&mut self) {
         self.site.damage.accept_losses();
+        self.replacement.accept_losses();
+        self.site.losses.kept_blocks.clear();
+        for place in self.site.losses.places() {
+            self.site.forget_lost_ranges(place);
+        }
+        self.site.save_lost_ranges();
         for ranges in std::mem::take(&mut self.unrepairable.files).into_values() {
             let has_root = |range: &Corruption| self.consistent.has_only_root(&range.first, &range.last);
             if ranges.iter().any(has_root) {
@@ -204,7 +211,7 @@ impl Node {
             return self.site.hold_with_hole(place, hole);
         }
         let state = match self.site.replica_states.of(place) {
-            Some(state @ (ReplicaState::Clearing | ReplicaState::Copying)) => state,
+            Some(state @ (ReplicaState::Clearing | ReplicaState::Copying | ReplicaState::Outdated)) => state,
             Some(ReplicaState::Complete | ReplicaState::Rebuilding) | None => ReplicaState::Rebuilding,
         };
         self.site.hold(place, Some(state))
@@ -224,11 +231,7 @@ impl Node {
         if self.site.replica_states.is_complete(place) {
             return Some(Range { bucket, start, end });
         }
-        let before = self.site.replica_states.hole(place)?.clone();
-        Some(Range {
-            bucket,
-            start: start.min(before.start),
-            end: end.max(before.end),
-        })
+        let before = self.site.replica_states.hole(place)?;
+        Some(before.spanning(&Range { bucket, start, end }))
     }
 }

@@ -136,9 +136,9 @@ impl Node {
                 if let Some(collected) = &reply.collected
                     && self.boots.is_answer(&reply)
                 {
-                    let quarantine = &mut self.quarantine;
-                    let cleanup = &mut self.cleanup;
-                    quarantine.on_generations(from, collected, cleanup, &self.site);
+                    for place in self.quarantine.on_generations(from, collected, &self.site) {
+                        self.on_outdated(place);
+                    }
                 }
                 if self.boots.on_reply(from, &reply, &mut self.site) == DiskFinding::Regressed {
                     self.rebuild_everything();
@@ -150,6 +150,10 @@ impl Node {
                 }
             }
             Message::Pull(pull) => self.on_pull(from, pull),
+            Message::PullReply(reply) if self.replacement.awaits(from, reply.op) => {
+                self.replacement.on_pulled(from, reply, &mut self.site);
+                self.advance_replacement();
+            }
             // The page was requested before other pages filled the backlog. There is no room for it now, so it counts
             // as refused.
             Message::PullReply(reply) if self.site.backlog.is_full(Account::Copied) => {
@@ -199,6 +203,9 @@ impl Node {
         }
         if reason == Refusal::WrongEpoch {
             self.on_other_ring.insert(from);
+        }
+        if self.replacement.awaits(from, op) {
+            self.replacement.put_off(&self.site);
         }
         if !self.hints.on_refused(from, op, &mut self.site) {
             self.site.circuits.on_refused(from, op, attempt, self.site.now.time);

@@ -22,6 +22,7 @@ mod prefetch;
 mod readiness;
 mod reads;
 mod recovery;
+mod replacement;
 mod request;
 mod ring;
 mod starts;
@@ -69,12 +70,14 @@ use crate::protocol::message::{self, Message, Refusal, WriteReply};
 use crate::recovery::boot::Boots;
 use crate::recovery::moves::Moves;
 use crate::recovery::rebuild::Rebuild;
+use crate::recovery::rebuild::replacement::Replacement;
 use crate::recovery::scrub::Scrub;
 use crate::site::Site;
 use crate::site::admission::Admission;
 use crate::site::backlog::Charge;
 use crate::site::event::Event;
 use crate::site::local::{Local, Origin, RunsAt};
+use crate::site::lost_ranges::Losses;
 use crate::site::quotas::Quotas;
 use crate::site::write_windows::WriteWindows;
 
@@ -112,6 +115,7 @@ pub struct Node {
     behind_until: Time,
     boots: Boots,
     pub(crate) rebuild: Rebuild,
+    replacement: Replacement,
     gossip: Gossip,
     anti_entropy: AntiEntropy,
     hints: Hints,
@@ -164,6 +168,7 @@ impl Node {
         let clock = HlcClock::resume(boot.marker.map(|marker| marker.hlc), boot.clock_mark, now.wall);
         let mut site = Site::new(id, ring, clock, seed, now);
         site.incarnation = boot.incarnation;
+        site.losses = Losses::new(&boot.lost);
         let operations = Operations::new(&mut site.random);
         if boot.marker.is_some() {
             site.stamper.await_resumption();
@@ -193,6 +198,7 @@ impl Node {
             behind_until: Time(0),
             boots,
             rebuild: Rebuild::default(),
+            replacement: Replacement::default(),
             gossip,
             anti_entropy: AntiEntropy::new(seed, now.time),
             hints: Hints::new(boot.hints.clone(), seed, now.time),
@@ -340,6 +346,9 @@ impl Node {
         };
         let Some(reply) = self.rebuild.on_stored(token, reply, &mut self.site) else {
             return;
+        };
+        let Some(reply) = self.replacement.on_stored(token, reply, &mut self.site) else {
+            return self.advance_replacement();
         };
         let Some(reply) = self.on_stored_for_gc(token, reply) else {
             return;

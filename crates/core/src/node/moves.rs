@@ -91,6 +91,7 @@ impl Node {
     /// Starts the copy, rebuild or cleanup that a place needs, given this node's role there and its replica state.
     pub(super) fn take_up(&mut self, place: Place) {
         self.rebuild.forget(place);
+        self.replacement.forget(place);
         let has_copied = self.moves.copied.remove(&place);
         if self.scrub.is_discarding(place) {
             return;
@@ -102,6 +103,8 @@ impl Node {
             }
             // A place that is being cleaned up is taken up again once it is empty.
             (_, Some(ReplicaState::Clearing)) | (Role::Former | Role::Nobody, None) => {}
+            (Role::Replica | Role::Leaving, Some(ReplicaState::Outdated)) => self.replacement.begin(place),
+            (_, Some(ReplicaState::Outdated)) => self.clear_out(place),
             (Role::Replica, Some(ReplicaState::Complete)) if self.inherits(place) => {
                 self.pull(place, Aim::CatchUp, ReplicaState::Complete)
             }
@@ -120,7 +123,7 @@ impl Node {
         if aim == Aim::Restore && self.site.replica_states.of(place).is_none() {
             self.rebuild.doubts.record_routine(place);
         }
-        if self.rebuild.begin(place, aim, &self.site) {
+        if self.rebuild.begin(place, aim, &mut self.site) {
             self.on_pulled(place, aim);
         } else if self.site.replica_states.of(place) != Some(meanwhile) {
             // If this node has hints for the place, the epoch stored for them stays: they may be older than the copy.
@@ -150,6 +153,7 @@ impl Node {
 
     pub(super) fn clear_out(&mut self, place: Place) {
         self.rebuild.forget(place);
+        self.replacement.forget(place);
         self.moves.copied.remove(&place);
         self.hold(place, Some(ReplicaState::Clearing));
     }

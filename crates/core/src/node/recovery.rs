@@ -8,7 +8,8 @@ use crate::base::id::{NodeId, OpId, Place};
 use crate::base::limits::{PULL_RECORDS_MAX, PULLS_GIVEN_MAX};
 use crate::base::mutants::{Mutant, active};
 use crate::model::bucket::{Bucket, Durability, StorageClass};
-use crate::model::storage::{BootState, Range, ReplicaState, StoreError, StoreReply};
+use crate::model::loss::LostRanges;
+use crate::model::storage::{BootState, Range, ReplicaState, ScanPage, StoreError, StoreReply};
 use crate::protocol::message::{Message, Pull, PullReply, Refusal};
 use crate::recovery::rebuild::first_page;
 
@@ -17,9 +18,10 @@ use crate::recovery::rebuild::first_page;
 pub(super) struct Giving {
     to: NodeId,
     op: OpId,
+    place: Place,
     range: Range,
-    /// The local replica was incomplete when it was read.
-    is_partial: bool,
+    /// What the local replica lacked of the range when it was read; `None` if it could not tell.
+    lacking: Option<LostRanges>,
 }
 
 impl Node {
@@ -36,31 +38,29 @@ impl Node {
         let place = partitions.touched(&range).map(|(first, _)| (first, range.bucket));
         // A replica that does not know of a change yet may still acknowledge writes, or collect what the asking node
         // copies.
-        let is_in_time = place.is_some_and(|place| self.site.routing.is_in_time(epoch, place));
-        if !is_in_time && !active(Mutant::ComparedEarly) {
-            self.site.refuse(from, Some(op), 0, Refusal::WrongEpoch);
-            return;
-        }
+        let is_in_time = |place: &Place| self.site.routing.is_in_time(epoch, *place) || active(Mutant::ComparedEarly);
+        let Some(place) = place.filter(is_in_time) else {
+            return self.site.refuse(from, Some(op), 0, Refusal::WrongEpoch);
+        };
         if self.pulls.len() >= PULLS_GIVEN_MAX {
             return self.site.refuse(from, Some(op), 0, Refusal::Busy);
+        }
+        let giving = Giving {
+            to: from,
+            op,
+            place,
+            lacking: self.site.replica_states.lacking(place, &range),
+            range: range.clone(),
+        };
+        if self.site.replica_states.has_outdated_in(&range, partitions) {
+            return self.give(giving, StoreReply::Page(ScanPage::default()));
         }
         let own_rate = self.site.background.transfers.share();
         let rate = bytes_per_second.map_or(own_rate, |rate| rate.min(own_rate));
         held.truncate(PULL_RECORDS_MAX as usize);
-        let page = first_page(range.clone(), rate, &self.site);
+        let page = first_page(range, rate, &self.site);
         let token = self.site.ask_store(page.and_records_beyond(held));
-        let giving = Giving {
-            to: from,
-            op,
-            is_partial: !self.is_complete(&range),
-            range,
-        };
         self.pulls.insert(token, giving);
-    }
-
-    fn is_complete(&self, range: &Range) -> bool {
-        let partitions = self.site.routing.partitions();
-        self.site.replica_states.have_all_of(range, partitions)
     }
 
     /// Sends a page that was read to the peer that asked for it.
@@ -81,18 +81,24 @@ impl Node {
         let mut page = page.unwrap_or_default();
         self.local_replica.add_damaged_head(&mut page);
         page.damaged.iter().for_each(|key| self.site.record_damage(key));
-        let is_partial = giving.is_partial || !self.is_complete(&giving.range);
-        let place = self.site.routing.partitions().touched(&giving.range);
-        let generation = place.map(|(partition, _)| self.site.generation(partition, giving.range.bucket));
+        let damaged = page.damaged.iter().filter(|_| !active(Mutant::DamageUnsaid));
+        let damaged = LostRanges::undated(damaged.map(Range::of_record));
+        let lacking_now = self.site.replica_states.lacking(giving.place, &giving.range);
+        let lacking = giving.lacking.zip(lacking_now).map(|(mut lacking, now)| {
+            lacking.add_all(now.as_slice().iter().chain(damaged.as_slice()));
+            lacking
+        });
         let reply = PullReply {
             op: giving.op,
-            partial: failed || is_partial || (!page.damaged.is_empty() && !active(Mutant::DamageUnsaid)),
+            partial: failed || lacking.as_ref().is_none_or(|lacking| !lacking.is_empty()),
+            lacking: lacking.unwrap_or_default(),
+            lost: self.site.lost_in(&giving.range),
             records: page.records,
             next: page.next,
             failed,
             has_clients: self.site.background.controller.has_clients(self.site.now.time),
             bytes_per_second: Some(self.site.background.transfers.share()),
-            generation: generation.unwrap_or_default(),
+            generation: self.site.generation(giving.place.0, giving.place.1),
         };
         self.site.send(&[giving.to], Message::PullReply(reply));
     }
@@ -110,7 +116,7 @@ impl Node {
     pub(super) fn advance_rebuild(&mut self) {
         for (place, aim) in self.rebuild.take_pulled(|place| self.local_replica.is_merging(place)) {
             if self.local_replica.take_missed(place) {
-                self.rebuild.begin_again(place, aim, &self.site);
+                self.rebuild.begin_again(place, aim, &mut self.site);
             } else {
                 self.on_pulled(place, aim);
             }
@@ -122,6 +128,9 @@ impl Node {
     pub(super) fn rebuild_everything(&mut self) {
         for place in Arc::clone(self.ring()).places() {
             if self.site.routing.is_replica(self.site.id, place) {
+                if !self.boots.has_a_past() {
+                    self.site.replica_states.set_wiped(place);
+                }
                 self.begin_rebuild(place);
             } else if self.site.replica_states.of(place).is_some() {
                 self.clear_out(place);
@@ -137,7 +146,7 @@ impl Node {
             let is_kept = self.site.bucket(place.1).is_some_and(|bucket| is_kept(&bucket, boot));
             if replica_state == ReplicaState::Clearing || ring.part(place).is_none() {
                 self.clear_out(place);
-            } else if is_kept || !ring.is_replica(self.site.id, place) {
+            } else if is_kept || replica_state == ReplicaState::Outdated || !ring.is_replica(self.site.id, place) {
                 self.site.replica_states.set(place, Some(replica_state));
             } else if replica_state != ReplicaState::Complete {
                 // The replica was incomplete before the restart, so it may lack more than its unsynced writes.

@@ -32,6 +32,7 @@ impl Node {
             .min(self.tombstone_gc.due())
             .min(self.cleanup.due())
             .min(self.rebuild.due())
+            .min(self.replacement.due(self.site.now.time))
             .min(self.moves.due)
             .min(self.step_aside_due())
             .min(self.group.due())
@@ -74,6 +75,7 @@ impl Node {
         self.cleanup
             .advance(|key| self.local_replica.is_busy_with(key), &mut self.site);
         self.advance_settling();
+        self.advance_replacement();
         self.group.advance(&mut self.site);
         if now.time >= self.rebuild.due().min(self.housekeeping_at) {
             self.advance_rebuild();

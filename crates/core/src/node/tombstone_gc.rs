@@ -1,6 +1,6 @@
 //! Connects tombstone GC, quarantine and cleanup to the local replica and the hints. *Quarantine* is the state of a
 //! node whose disk was restored from an older copy: it learns how far tombstone GC has come (the *generation*) in each
-//! *place*, one partition of one bucket, and removes its outdated records. Then it has *settled*.
+//! *place*, one partition of one bucket, and sets its outdated records aside. Then it has *settled*.
 
 use std::sync::Arc;
 

@@ -18,6 +18,7 @@ use crate::gossip::message::GossipMessage;
 use crate::model::causality::{Record, Timestamp};
 use crate::model::command::Command;
 use crate::model::key::RecordKey;
+use crate::model::loss::LostRanges;
 use crate::model::outcome::Outcome;
 use crate::model::read::{AnswerLimit, ReadWant};
 use crate::model::storage::{Generation, Range, Space};
@@ -306,6 +307,8 @@ pub struct ReadAnswer {
     pub records: Vec<(RecordKey, Arc<Record>)>,
     /// Names whose record is damaged: unknown, not absent.
     pub damaged: Vec<RecordKey>,
+    /// The lost ranges that the read touches: a record that is absent there is unknown.
+    pub lost: LostRanges,
     /// For a range: the answer is complete below this name; `None`: to the end of the range.
     pub complete_up_to: Option<Bytes>,
     /// For each partition that the answer touches and that FLUSHDB has cleared: the clock up to which its records are
@@ -354,7 +357,11 @@ impl ReadAnswer {
     /// True if the answer counts towards a quorum as it is, and has records and not their summary.
     #[must_use]
     pub(crate) fn is_plain(&self) -> bool {
-        self.damaged.is_empty() && !self.rebuilding && self.withheld_bytes == 0 && self.summary.is_none()
+        self.damaged.is_empty()
+            && self.lost.is_empty()
+            && !self.rebuilding
+            && self.withheld_bytes == 0
+            && self.summary.is_none()
     }
 
     fn end_before(&mut self, at: usize) {
@@ -588,6 +595,10 @@ pub struct PullReply {
     /// What the peer holds may not be all that it has acknowledged: its own replica is being rebuilt, or a record in
     /// the range of the page is damaged. The records are valid, but the peer does not count as a complete source.
     pub partial: bool,
+    /// What a `partial` page lacks; empty if the peer can't tell, as releases before 0.6.0 can't.
+    pub lacking: LostRanges,
+    /// The peer's lost ranges that the page touches.
+    pub lost: LostRanges,
     /// The page is not to be relied on: the peer's store could not read it.
     pub failed: bool,
     /// The peer serves clients.

@@ -30,6 +30,7 @@ mod lag;
 pub(crate) mod lateness;
 mod legacy_batches;
 pub(crate) mod local;
+pub(crate) mod lost_ranges;
 pub(crate) mod memory_budget;
 pub(crate) mod merkle;
 pub(crate) mod missed;
@@ -90,6 +91,7 @@ use crate::site::key_locks::{KeyLocks, WaitingUpdate};
 use crate::site::lateness::Lateness;
 use crate::site::legacy_batches::ReadBatches;
 use crate::site::local::{Local, Origin, RunsAt};
+use crate::site::lost_ranges::Losses;
 use crate::site::memory_budget::MemoryBudget;
 use crate::site::merkle::trees::Trees;
 use crate::site::missed::MissedWrites;
@@ -203,6 +205,7 @@ pub struct Site {
     pub out: Outbox,
     /// Whether each local replica is complete.
     pub replica_states: ReplicaStates,
+    pub(crate) losses: Losses,
     /// How far tombstone GC has come in each place, as numbered rounds (generations).
     pub generations: BTreeMap<(PartitionId, BucketId), Generation>,
     /// How long all replicas must have held a dead record before it is collected, in milliseconds.
@@ -304,6 +307,7 @@ impl Site {
             read_batches_paused_until: Time(0),
             out: Outbox::new(),
             replica_states: ReplicaStates::default(),
+            losses: Losses::default(),
             generations: BTreeMap::new(),
             gc_grace_ms: crate::base::limits::GC_GRACE_MS,
             summaries_late_until: Time(0),
@@ -372,6 +376,7 @@ impl Site {
         self.collected.advance(self.now.time);
         self.read_batches.forget_lost(self.now.time);
         self.note_overdue_remote_writes();
+        self.save_lost_ranges();
         self.judge_clock();
         self.save_high_water_mark_if_lagging();
     }
@@ -418,6 +423,10 @@ impl Site {
 
     /// Sets the replica state of a place. The store confirms under the returned token that it is durable.
     pub fn hold(&mut self, place: Place, replica_state: Option<ReplicaState>) -> Token {
+        if replica_state.is_none() {
+            self.forget_lost_ranges(place);
+            self.save_lost_ranges();
+        }
         self.set_replica_state(place, replica_state);
         self.ask_store(StoreOp::PutMeta(Meta::ReplicaState(place.0, place.1, replica_state)))
     }

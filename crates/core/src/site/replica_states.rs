@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::base::id::{BucketId, Place};
 use crate::base::map::FastMap;
 use crate::cluster::ring::Partitions;
+use crate::model::loss::LostRanges;
 use crate::model::storage::{Range, ReplicaState};
 
 #[derive(Debug, Default)]
@@ -19,6 +20,9 @@ pub struct ReplicaStates {
     /// For places that are being rebuilt because blocks of a table were damaged: the range outside which they are still
     /// complete.
     holes: BTreeMap<Place, Range>,
+    /// Places that are being rebuilt because the disk was wiped.
+    wiped: BTreeSet<Place>,
+    outdated: BTreeSet<Place>,
 }
 
 impl ReplicaStates {
@@ -42,7 +46,7 @@ impl ReplicaStates {
 
     /// Places that are being rebuilt, in order.
     pub fn rebuilding(&self) -> impl Iterator<Item = Place> {
-        let held = self.held.iter().filter(|entry| *entry.1 == ReplicaState::Rebuilding);
+        let held = self.held.iter().filter(|entry| entry.1.is_rebuilding());
         BTreeSet::from_iter(held.map(|entry| *entry.0)).into_iter()
     }
 
@@ -73,12 +77,39 @@ impl ReplicaStates {
         self.holes.insert(place, hole);
     }
 
-    /// True if this node has everything in a range that it has ever acknowledged.
-    pub(crate) fn have_all_of(&self, range: &Range, partitions: Partitions) -> bool {
-        let is_before = |a: &Range, b: &Range| a.end.as_ref().is_some_and(|end| *end <= b.start);
-        let is_elsewhere = |hole: &Range| is_before(hole, range) || is_before(range, hole);
-        let mut places = partitions.places(range);
-        places.all(|place| self.is_complete(place) || self.hole(place).is_some_and(is_elsewhere))
+    /// Says that a place which is to be rebuilt has lost all its records.
+    pub(crate) fn set_wiped(&mut self, place: Place) {
+        self.wiped.insert(place);
+    }
+
+    /// The parts of a range of this place in which the replica has lost what it had acknowledged; `None` if it can't
+    /// tell.
+    pub(crate) fn lacking(&self, place: Place, range: &Range) -> Option<LostRanges> {
+        let lacking = match (self.of(place), self.hole(place)) {
+            (Some(ReplicaState::Complete), _) => None,
+            (_, Some(hole)) => hole.overlap(range),
+            _ if self.wiped.contains(&place) || self.is_outdated(place) => Some(range.clone()),
+            _ => return None,
+        };
+        Some(LostRanges::undated(lacking))
+    }
+
+    #[must_use]
+    #[inline]
+    pub(crate) fn is_outdated(&self, place: Place) -> bool {
+        self.outdated.contains(&place)
+    }
+
+    #[must_use]
+    #[inline]
+    pub(crate) fn has_outdated(&self) -> bool {
+        !self.outdated.is_empty()
+    }
+
+    /// True if a range may have records of an outdated replica, which nobody may see.
+    #[must_use]
+    pub(crate) fn has_outdated_in(&self, range: &Range, partitions: Partitions) -> bool {
+        self.has_outdated() && partitions.places(range).any(|place| self.is_outdated(place))
     }
 
     pub fn set(&mut self, place: Place, replica_state: Option<ReplicaState>) {
@@ -92,9 +123,17 @@ impl ReplicaStates {
         } else {
             self.clearing.remove(&place);
         }
+        if replica_state == Some(ReplicaState::Outdated) {
+            self.outdated.insert(place);
+        } else {
+            self.outdated.remove(&place);
+        }
+        if replica_state != Some(ReplicaState::Rebuilding) {
+            self.wiped.remove(&place);
+        }
         let count = self.rebuilding.entry(place.1).or_default();
-        *count += usize::from(replica_state == Some(ReplicaState::Rebuilding));
-        *count -= usize::from(before == Some(ReplicaState::Rebuilding));
+        *count += usize::from(replica_state.is_some_and(ReplicaState::is_rebuilding));
+        *count -= usize::from(before.is_some_and(ReplicaState::is_rebuilding));
         if *count == 0 {
             self.rebuilding.remove(&place.1);
         }

@@ -34,7 +34,7 @@ fn boot(cluster: &Cluster, node: NodeId, actor_epoch: u64, pinned: u64, collecte
 /// sends must not be removed with the old records, with the replica then counting as complete.
 #[test]
 #[ignore = "takes seconds: cargo xtask ci tests"]
-fn what_comes_while_an_old_disk_is_cleared_stays() {
+fn what_comes_while_an_old_disk_is_replaced_stays() {
     let mut cluster = Cluster::new(3);
     let [a, b, c] = <[NodeId; 3]>::try_from(cluster.names.clone()).expect("three");
     let to_all = Options {
@@ -58,10 +58,41 @@ fn what_comes_while_an_old_disk_is_cleared_stays() {
     }
     cluster.repair();
     cluster.run_for_ms(20);
-    assert!(cluster.nodes[&c].is_settling());
+    assert!(!cluster.nodes[&c].rebuilding().is_empty());
     cluster.run_for_ms(60_000);
     assert!(!cluster.nodes[&c].is_settling() && cluster.nodes[&c].rebuilding().is_empty());
     assert_eq!(cluster.disks[&c].records.len(), RECORDS);
+}
+
+/// The old disk deleted its records first, so they were gone for good if the others were lost before its rebuild.
+#[test]
+fn an_old_disk_keeps_its_records_while_no_replica_can_replace_them() {
+    let mut cluster = Cluster::with_partitions(3, 1);
+    let [a, b, c] = <[NodeId; 3]>::try_from(cluster.names.clone()).expect("three");
+    for key in ["kept", "deleted"] {
+        cluster.put(a, DEFAULT, key, "v", None);
+    }
+    cluster.run_for_ms(100);
+    cluster.names.clone().into_iter().for_each(|node| cluster.cut(node));
+    let [kept, deleted] = ["kept", "deleted"].map(|key| cluster.name(DEFAULT, key));
+    for node in [a, b] {
+        let disk = cluster.disks.get_mut(&node).expect("a disk");
+        disk.records.remove(&deleted);
+        disk.unreadable.insert(kept.clone());
+    }
+    for (node, actor_epoch, generation) in [(a, 100, 8), (b, 101, 8), (c, 102, 0)] {
+        let state = boot(&cluster, node, actor_epoch, generation, generation);
+        cluster.restart(node, state);
+    }
+    cluster.repair();
+    cluster.run_for_ms(10_000);
+    assert!(!cluster.nodes[&c].is_settling());
+    assert_eq!(cluster.disks[&c].records.len(), 2);
+    cluster.disks.values_mut().for_each(|disk| disk.unreadable.clear());
+    cluster.run_until(|cluster| cluster.nodes[&c].rebuilding().is_empty());
+    for disk in cluster.disks.values() {
+        assert_eq!(Vec::from_iter(disk.records.keys()), [&kept]);
+    }
 }
 
 /// A record that the newest disk lacks may have been deleted and collected, or may never have reached that disk.

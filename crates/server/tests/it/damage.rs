@@ -1,6 +1,7 @@
 //! Flipped bits in the files of a stopped node: found, told, repaired from the others, never served, never spread.
 
 mod at_all_nodes;
+mod lost_keys;
 
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command};

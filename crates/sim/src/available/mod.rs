@@ -12,6 +12,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use torc_core::base::id::RequestId;
 use torc_core::model::outcome::Outcome;
+use torc_core::protocol::effect::Input;
 use torc_core::protocol::work::Work;
 
 use crate::checkers::dots::Dots;
@@ -213,7 +214,7 @@ impl AvailableRun {
     /// Waits until every node is ready, every move is over and every client has its answer.
     fn become_whole(&mut self) -> Result<(), Violation> {
         let give_up_us = self.world.now_us + REBUILD_US_MAX;
-        while !self.is_whole() {
+        while self.drop_lost() || !self.is_whole() {
             if self.world.now_us > give_up_us {
                 return Violation::new("availability", self.why_not_whole());
             }
@@ -221,6 +222,20 @@ impl AvailableRun {
             self.run_for(1_000_000)?;
         }
         Ok(())
+    }
+
+    /// The operator accepts the lost ranges that nodes report, since their keys give errors until then. False if there
+    /// are none.
+    fn drop_lost(&mut self) -> bool {
+        let has_lost = |host: &usize| {
+            let node = self.world.hosts[*host].node.as_ref();
+            node.is_some_and(|node| node.losses() > node.lost_records())
+        };
+        let hosts = Vec::from_iter(self.world.standing(Standing::Wanted).filter(has_lost));
+        for host in &hosts {
+            self.world.step(*host, Input::DropLost);
+        }
+        !hosts.is_empty()
     }
 
     fn run_for(&mut self, us: u64) -> Result<(), Violation> {

@@ -9,7 +9,7 @@ use torc_core::protocol::effect::Notice;
 
 use crate::available::AvailableRun;
 use crate::checkers::forgetting::{self, Forgot};
-use crate::checkers::{Violation, causality, damage, hints, moving, tombstone_gc};
+use crate::checkers::{Violation, causality, damage, hints, moving, replacement, tombstone_gc};
 use crate::excuses::Excuse;
 use crate::history::keys::{CleanedUp, GoneCopy};
 use crate::world::disk::Changed;
@@ -62,6 +62,13 @@ impl AvailableRun {
                 Ok(())
             }
             Observation::Asked(name, record) => self.stamps.check(&mut self.history, &name, &record, &self.world),
+            Observation::Applied(host, mut changed) if self.replaces_outdated(host, &changed) => {
+                let before = changed.before.take().filter(|before| *before != changed.after);
+                if let Some(before) = before {
+                    self.on_set_aside(host, changed.key.clone(), before);
+                }
+                self.on_observation(Observation::Applied(host, changed))
+            }
             Observation::Applied(host, changed) | Observation::Kept(host, changed) => {
                 self.history.learn(&changed);
                 self.dots.check(&changed)?;
@@ -139,14 +146,12 @@ impl AvailableRun {
         let this = &self.world.hosts[host];
         let place = self.world.ring.partitions().place_of(&name);
         let is_clearing = this.disk.is_clearing(place);
-        if this.node.as_ref().is_some_and(Node::is_settling) || (this.has_old_disk && is_clearing) {
-            // The host has found that its disk is an older copy, and has set the record aside. To that host, and so to
-            // the cluster, it is lost.
-            self.redis.on_lost(&name, &self.world);
-            self.hot_key.on_lost(&name, &mut self.world);
-            let before = Records::from([(name, record)]);
-            self.history.on_lost(host, &before, LossKind::Known, &self.world);
-            self.merging.history.follow_losses(&self.history, &self.world);
+        let is_outdated = this.disk.is_outdated(place) || this.node.as_ref().is_some_and(Node::is_settling);
+        if is_outdated || (this.has_old_disk && is_clearing) {
+            if !is_clearing {
+                replacement::check(host, &name, &record, &self.world)?;
+            }
+            self.on_set_aside(host, name, record);
             return Ok(());
         }
         // A node that reads don't ask may delete its copy: it has left the partition, or restarts its transfer.
@@ -170,6 +175,20 @@ impl AvailableRun {
         self.merging.history.on_collected(&name, &record);
         self.note_collected(&name, &record);
         tombstone_gc::check_removed(&self.history, host, &name, &record, &self.world)
+    }
+
+    fn replaces_outdated(&self, host: usize, changed: &Changed) -> bool {
+        let place = self.world.ring.partitions().place_of(&changed.key);
+        changed.before.is_some() && self.world.hosts[host].disk.is_outdated(place)
+    }
+
+    /// A host has found that its disk is an older copy, and has given up this record. To that host, it is lost.
+    fn on_set_aside(&mut self, host: usize, name: RecordKey, record: Arc<Record>) {
+        self.redis.on_lost(&name, &self.world);
+        self.hot_key.on_lost(&name, &mut self.world);
+        let before = Records::from([(name, record)]);
+        self.history.on_lost(host, &before, LossKind::Known, &self.world);
+        self.merging.history.follow_losses(&self.history, &self.world);
     }
 
     fn on_forgotten(&mut self, forgot: Forgot, host: usize, changed: &Changed) {

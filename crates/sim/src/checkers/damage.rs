@@ -20,11 +20,15 @@ pub(crate) fn check(host: usize, notice: &Notice, world: &World) -> Result<(), V
             format!("host {host} says {notice:?}, and no disk has gone back in time"),
         );
     }
-    let speaks_of_damage = matches!(
-        notice,
-        Notice::DamagedRecord { .. } | Notice::LostRecord { .. } | Notice::LostRange { .. } | Notice::Corruption { .. }
-    );
-    if !speaks_of_damage || world.hosts[host].disk.was_damaged {
+    let has_cause = match notice {
+        Notice::DamagedRecord { .. } | Notice::LostRecord { .. } | Notice::Corruption { .. } => {
+            world.hosts[host].disk.was_damaged
+        }
+        // A lost range goes with the partition to its later replicas.
+        Notice::LostRange { .. } => world.has_lost_disk || world.hosts.iter().any(|host| host.disk.was_damaged),
+        _ => true,
+    };
+    if has_cause {
         return Ok(());
     }
     Violation::new(

@@ -21,6 +21,7 @@ pub(crate) mod moving;
 pub(crate) mod outcomes;
 pub(crate) mod quorums;
 pub(crate) mod reading_first;
+pub(crate) mod replacement;
 pub(crate) mod request_ids;
 pub(crate) mod resurrection;
 pub(crate) mod scrubbing;

@@ -24,6 +24,7 @@ mod joins;
 mod late_primaries;
 mod listings;
 mod locks;
+mod losses;
 mod machines;
 mod members;
 mod neighbours;
@@ -170,6 +171,10 @@ const SCENARIOS: &[(&str, Scenario)] = named![
     locks::a_leader_moves_away_among_wide_locks,
     locks::a_lock_holds_up_the_first_waiter,
     locks::a_scan_meets_a_flush,
+    losses::a_block_is_corrupt_at_all_replicas,
+    losses::a_field_is_corrupt_at_all_replicas,
+    losses::a_lost_key_is_deleted,
+    losses::an_old_disk_waits_for_its_replacement,
     machines::each_machine_crashes,
     machines::only_one_machine_is_left,
     machines::the_machine_of_the_founder_crashes,

@@ -406,6 +406,12 @@ impl Disk {
         self.durable.replica_states.get(&place) == Some(&ReplicaState::Clearing)
     }
 
+    /// True if the durable state says that this host's records of a partition wait to be replaced.
+    #[must_use]
+    pub(crate) fn is_outdated(&self, place: Place) -> bool {
+        self.durable.replica_states.get(&place) == Some(&ReplicaState::Outdated)
+    }
+
     /// Begins a boot, and returns what it finds. The boot's number is durable, and the marker of a clean stop is gone,
     /// before the node starts.
     pub(crate) fn boot(&mut self, nonce: u64) -> Image {
@@ -496,6 +502,7 @@ impl Disk {
                 | Meta::Scrub(_)
                 | Meta::ReplicaState(..)
                 | Meta::Hole(..)
+                | Meta::Lost(..)
                 | Meta::Collected(..)
                 | Meta::ClockMark(_),
             )
@@ -548,6 +555,7 @@ impl Disk {
                 | Meta::Scrub(_)
                 | Meta::ReplicaState(..)
                 | Meta::Hole(..)
+                | Meta::Lost(..)
                 | Meta::Collected(..)
                 | Meta::ClockMark(_),
             )

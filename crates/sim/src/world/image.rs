@@ -8,6 +8,7 @@ use torc_core::base::time::Hlc;
 use torc_core::model::bucket::StorageClass;
 use torc_core::model::causality::Record;
 use torc_core::model::key::RecordKey;
+use torc_core::model::loss::LostRanges;
 use torc_core::model::storage::{
     CleanMarker, Generation, GroupLog, HintMemory, LogChange, Meta, PeerMemory, ReplicaState, ScrubMemory, StoredHole,
     Write,
@@ -38,6 +39,8 @@ pub(crate) struct Image {
     pub replica_states: BTreeMap<Place, ReplicaState>,
     /// The only range that a rebuilding replica lacks, if it has stored one.
     pub holes: BTreeMap<Place, StoredHole>,
+    /// The lost ranges of each replica that has some.
+    pub lost: BTreeMap<Place, LostRanges>,
     /// The progress of the scrub, which verifies the whole disk in the background.
     pub scrub: ScrubMemory,
     /// Merkle trees, as the last clean stop kept them.
@@ -87,6 +90,10 @@ impl Image {
             }
             Entry::Meta(Meta::Collected(partition, bucket, generation)) => {
                 self.generations.insert((*partition, *bucket), *generation);
+            }
+            Entry::Meta(Meta::Lost(partition, bucket, lost)) => {
+                self.lost.insert((*partition, *bucket), lost.clone());
+                self.lost.retain(|_, lost| !lost.is_empty());
             }
             Entry::Meta(Meta::Hole(partition, hole)) => {
                 let place = (*partition, hole.range.bucket);

@@ -426,6 +426,7 @@ fn boot_state(image: &Image, nonce: u64) -> BootState {
     let head = |key: &RecordKey| key.is_partition_head();
     let heads = image.records.iter().filter(|entry| head(entry.0));
     BootState {
+        lost: image.lost.clone().into_iter().collect(),
         holes: image.holes.clone().into_iter().collect(),
         incarnation: image.incarnation + 1,
         lineage: image.lineage.iter().copied().chain([nonce]).collect(),

@@ -77,7 +77,8 @@ impl Answers {
         if range.end.is_none() {
             return;
         }
-        if self.reading.len() >= ANSWERS_MAX {
+        let is_outdated = site.replica_states.has_outdated_in(&range, site.routing.partitions());
+        if self.reading.len() >= ANSWERS_MAX || is_outdated {
             return site.refuse(node, Some(op), 0, Refusal::Busy);
         }
         entries.sort_unstable();

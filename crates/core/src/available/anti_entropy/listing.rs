@@ -109,6 +109,10 @@ impl Listing {
         let Some(range) = self.ranges.pop_front() else {
             return false;
         };
+        if site.replica_states.has_outdated_in(&range, site.routing.partitions()) {
+            self.is_explained = true;
+            return true;
+        }
         self.page = Some(Page {
             stage: Stage::Reading(site.ask_store(first_page(range.clone(), self.group).scan())),
             range,

@@ -57,6 +57,7 @@ impl CountingFields {
                     counted: length.into(),
                     next: None,
                     next_hash: Some(0),
+                    first_lost: None,
                     answered: self.round.answered(),
                 };
                 self.meta.finish(Outcome::Keys(Box::new(page)), site)

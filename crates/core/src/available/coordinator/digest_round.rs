@@ -180,6 +180,10 @@ impl DigestRound {
             return self.on_failed(from);
         }
         self.heard.count(from);
+        // Only the records tell whether a lost range matters.
+        if !answer.lost.is_empty() {
+            return self.agreed.fail(from);
+        }
         // Only a peer with a bug counts more keys than a page has.
         let is_possible = |summary: &&Summary| self.counts_fields || summary.counted <= SUMMARY_RECORDS_MAX;
         // A replica that has not counted a key's fields yet would still answer a read of them.

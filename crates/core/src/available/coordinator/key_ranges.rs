@@ -43,6 +43,8 @@ pub(super) struct RangeRead {
     /// The number of visible keys that a replica has only counted, so that they are not in `merged`.
     pub counted: u32,
     pub answered: Answered,
+    /// The lost ranges and records in it.
+    pub lost: Vec<Range>,
     /// Where the next range begins; `None` at the end of the scan.
     pub next: Option<Bytes>,
 }
@@ -122,7 +124,7 @@ impl KeyRanges {
                 Agreement::Failed(cause) => RangeState::Failed(Failure::refused(cause)),
                 Agreement::Reached(merged, counted) => {
                     let answered = round.answered();
-                    self.result(merged, counted, answered)
+                    self.result(merged, counted, answered, Vec::new())
                 }
                 Agreement::TimedOut => {
                     self.has_waited = true;
@@ -169,22 +171,24 @@ impl KeyRanges {
                 let merged = round.merged();
                 let answered = round.answered();
                 round.repair(site);
+                let lost = lost_in(round, &merged, site);
                 self.records_to_merge = match merged.complete_up_to {
                     Some(_) => self.records_to_merge.saturating_sub(STEP_RECORDS_MAX),
                     None => 0,
                 };
-                self.result(merged, 0, answered)
+                self.result(merged, 0, answered, lost)
             }
             (RoundState::Pending | RoundState::Ready, _) => RangeState::Pending,
         }
     }
 
-    fn result(&self, merged: Merged, counted: u32, answered: Answered) -> RangeState {
+    fn result(&self, merged: Merged, counted: u32, answered: Answered, lost: Vec<Range>) -> RangeState {
         RangeState::Read(RangeRead {
             next: merged.complete_up_to.clone().or_else(|| self.window_end.clone()),
             merged,
             counted,
             answered,
+            lost,
         })
     }
 
@@ -220,7 +224,8 @@ impl KeyRanges {
         }
         let want = self.records_of(range);
         replicas.epoch = site.routing.epoch_of(&want);
-        let round = ReadRound::start(Sources::all(self.options.strict), self.meta, &replicas, r, want, site);
+        let mut round = ReadRound::start(Sources::all(self.options.strict), self.meta, &replicas, r, want, site);
+        round.salvages = matches!(self.want, KeysWant::Readable(_));
         self.round = Some(Round::Merge(Box::new(round)));
         Ok(())
     }
@@ -233,7 +238,7 @@ impl KeyRanges {
         match self.want {
             _ if !may_summarize || self.options.strict || self.has_waited || self.records_to_merge > 0 => None,
             _ if width == Width::OnePartition => None,
-            KeysWant::Whole(_) => None,
+            KeysWant::Whole(_) | KeysWant::Readable(_) => None,
             KeysWant::Keys(_) if site.has_feature(features::RELEASE_0_5) => Some(Detail::FirstFields),
             KeysWant::Keys(_) | KeysWant::Records(_) => Some(Detail::Keys),
             KeysWant::Count { .. } => Some(Detail::Count(site.expiry_wall())),
@@ -256,6 +261,16 @@ impl KeyRanges {
             summary: None,
         }
     }
+}
+
+/// The lost ranges and the lost records that a round has passed.
+fn lost_in(round: &ReadRound, merged: &Merged, site: &Site) -> Vec<Range> {
+    let (ReadWant::Range { range, .. }, _) = round.question() else {
+        return Vec::new();
+    };
+    let ranges = merged.lost_in(range).into_iter();
+    let ranges = ranges.filter_map(|lost| lost.range.overlap(range));
+    ranges.chain(round.lost_records(site).map(Range::of_record)).collect()
 }
 
 /// The first partition after `first` that the round can't include; `None` if it reaches to the end of the bucket.

@@ -9,17 +9,20 @@ use bytes::Bytes;
 use crate::available::coordinator::key_ranges::{KeyRanges, NO_CURSOR, RangeState};
 use crate::available::coordinator::lifecycle::{Meta, OperationProgress, Started};
 use crate::available::coordinator::list::weaker;
+use crate::available::coordinator::lost_keys::lost_cause;
 use crate::available::coordinator::merged::Merged;
 use crate::available::coordinator::validate;
 use crate::base::id::BucketId;
 use crate::base::limits::{CURSOR_DROPPED_BITS, PAGE_BYTES_MAX, SUMMARY_RECORDS_MAX};
+use crate::base::mutants::{Mutant, active};
 use crate::base::time::{Hlc, Time, Wall};
 use crate::model::causality::Record;
 use crate::model::command::{self, KeysStart, KeysWant};
 use crate::model::key::{RecordKey, after_prefix};
 use crate::model::keyspace::listed::{as_exported, listed_as};
 use crate::model::keyspace::{KeyKind, expiry_of};
-use crate::model::outcome::{Answered, KeyItem, KeysPage, Outcome};
+use crate::model::outcome::{Answered, Failure, KeyItem, KeysPage, Outcome};
+use crate::model::storage::Range;
 use crate::site::Site;
 use crate::site::event::Event;
 
@@ -54,6 +57,8 @@ pub(crate) struct Walking {
     /// alone.
     begin: Bytes,
     answered: Option<Answered>,
+    /// The lost ranges and records that a walk over the readable ones has passed.
+    lost: Vec<Range>,
 }
 
 impl Walking {
@@ -70,7 +75,7 @@ impl Walking {
         let now = site.now.time;
         let ends_at = match command.want {
             KeysWant::Count { .. } => now.plus_ms(now.ms_until(meta.deadline) / COUNT_TIME_PARTS),
-            KeysWant::Keys(_) | KeysWant::Records(_) | KeysWant::Whole(_) => Time::NEVER,
+            KeysWant::Keys(_) | KeysWant::Records(_) | KeysWant::Whole(_) | KeysWant::Readable(_) => Time::NEVER,
         };
         let mut walk = Box::new(Self {
             meta,
@@ -90,6 +95,7 @@ impl Walking {
             bytes: 0,
             begin,
             answered: None,
+            lost: Vec::new(),
         });
         let (start, records_max) = match RecordKey::from_bytes(&walk.begin) {
             Some(name) if name.is_field() => (name.with_sort_key(&[]).to_bytes(), 1),
@@ -131,6 +137,11 @@ impl Walking {
                 RangeState::Failed(failure) => return self.meta.fail(failure, site),
                 RangeState::Read(range) => range,
             };
+            let may_skip = matches!(self.want, KeysWant::Readable(_)) || active(Mutant::ScanSkipsLostRange);
+            if !range.lost.is_empty() && !may_skip {
+                return self.meta.fail(Failure::refused(lost_cause()), site);
+            }
+            self.lost.extend(range.lost);
             self.answered = weaker(self.answered, range.answered);
             self.counted += u64::from(range.counted);
             if let Some(progress) = self.add(&range.merged, site) {
@@ -152,7 +163,7 @@ impl Walking {
     fn add(&mut self, merged: &Merged, site: &mut Site) -> Option<OperationProgress> {
         // A backup keeps what has expired only by the clocks of this data centre.
         let wall = match self.want {
-            KeysWant::Whole(_) => site.collection_wall(),
+            KeysWant::Whole(_) | KeysWant::Readable(_) => site.collection_wall(),
             _ => site.expiry_wall(),
         };
         for (name, record) in &merged.records {
@@ -161,7 +172,7 @@ impl Walking {
             }
             let may_end = match self.want {
                 KeysWant::Keys(_) => cursor_place(name.hash64()) != cursor_place(self.last_hash),
-                KeysWant::Records(_) | KeysWant::Whole(_) => true,
+                KeysWant::Records(_) | KeysWant::Whole(_) | KeysWant::Readable(_) => true,
                 KeysWant::Count { .. } => false,
             };
             if may_end && self.is_full() {
@@ -183,6 +194,11 @@ impl Walking {
         if name.as_bytes().len() == self.group.len() {
             self.head = Some(Arc::clone(record));
         }
+        // A lost head may have hidden the fields under it.
+        let has_lost_head = |lost: &Range| lost.contains(&name.with_sort_key(&[]));
+        if name.is_field() && self.head.is_none() && self.lost.iter().any(has_lost_head) {
+            return;
+        }
         let Some(kind) = listed_as(name, record, self.head.as_deref(), cleared_at, wall) else {
             return;
         };
@@ -201,7 +217,7 @@ impl Walking {
             KeysWant::Keys(_) if is_first => self.give(name, Bytes::new(), shown, None),
             KeysWant::Keys(_) => {}
             KeysWant::Records(_) => self.give(name, name.sort_key_bytes(), shown, None),
-            KeysWant::Whole(_) => {
+            KeysWant::Whole(_) | KeysWant::Readable(_) => {
                 // Return the head before the first field: only the head says what the hash has replaced.
                 if let Some(head) = &self.head
                     && kind != KeyKind::String
@@ -254,6 +270,7 @@ impl Walking {
             counted: self.counted,
             next,
             next_hash,
+            first_lost: self.lost.iter().map(|lost| &lost.start).min().cloned(),
             answered: self.answered.unwrap_or_default(),
         };
         self.meta.finish(Outcome::Keys(Box::new(page)), site)

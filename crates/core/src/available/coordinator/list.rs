@@ -6,6 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::available::coordinator::lifecycle::{Meta, OperationProgress, Started};
+use crate::available::coordinator::lost_keys::lost_cause;
 use crate::available::coordinator::merged::Merged;
 use crate::available::coordinator::read_round::{ReadRound, RoundState, Sources};
 use crate::available::coordinator::validate::{self, CheckedTarget};
@@ -95,6 +96,14 @@ impl Listing {
                 RoundState::Ready => self.round.merged(),
             };
             let has_read_head = std::mem::take(&mut self.reads_head);
+            let is_lost = if has_read_head {
+                merged.has_lost(&self.plan.key)
+            } else {
+                !merged.lost_in(&self.rest).is_empty()
+            };
+            if is_lost {
+                return self.meta.fail(Failure::refused(lost_cause()), site);
+            }
             if has_read_head {
                 self.head = merged.record(&self.plan.key).cloned();
             } else {

@@ -13,6 +13,7 @@ use crate::cluster::ring::Partitions;
 use crate::model::bucket::Conflict;
 use crate::model::causality::{LwwRecord, Record, SiblingsRecord};
 use crate::model::key::RecordKey;
+use crate::model::loss::LostRanges;
 use crate::model::read::ReadWant;
 use crate::protocol::message::{ReadAnswer, Records};
 use crate::site::Site;
@@ -30,6 +31,8 @@ pub(crate) struct Merged {
     pub highest: Hlc,
     /// The clears of the partitions that the answers touch, in order.
     pub cleared: Vec<(PartitionId, BucketId, Hlc)>,
+    /// The lost ranges that the answers name.
+    pub lost: LostRanges,
 }
 
 impl Merged {
@@ -46,6 +49,7 @@ impl Merged {
         };
         for (node, answer) in answers {
             merged.cleared.extend_from_slice(&answer.cleared);
+            merged.lost.add_all(answer.lost.as_slice());
             merged.highest = merged.highest.max(answer.highest);
             if bounds(*node) {
                 let ends = merged.complete_up_to.iter().chain(&answer.complete_up_to);
@@ -84,6 +88,7 @@ impl Merged {
             complete_up_to: answer.complete_up_to,
             highest: Hlc::ZERO,
             cleared: answer.cleared,
+            lost: answer.lost,
         }
     }
 

@@ -27,6 +27,7 @@ pub(crate) mod keys;
 pub(crate) mod lifecycle;
 pub(crate) mod list;
 pub(crate) mod long_answers;
+mod lost_keys;
 pub(crate) mod merged;
 pub(crate) mod outline_read;
 pub(crate) mod put;

@@ -185,6 +185,7 @@ impl Putting {
             sources.patience = Patience::Replicas;
         }
         let mut gathering = Box::new(Gathering::new(self.meta, self.plan.clone(), r, sources));
+        gathering.replaces_key = true;
         let state = gathering.compare(&NO_FIELDS, site);
         self.stage = Stage::Reading(gathering);
         self.on_read(state, site)

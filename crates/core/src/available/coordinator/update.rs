@@ -265,6 +265,7 @@ impl Updating {
             ..Sources::quorum(self.command.options.strict)
         };
         let mut gathering = Box::new(Gathering::new(self.meta, self.plan.clone(), self.read_size, sources));
+        gathering.replaces_key = !self.coalesced.is_company() && self.command.update.is_plain_set();
         let state = gathering.compare(&self.want, site);
         self.gathered = Some(gathering);
         self.on_read(state, site)

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use crate::available::coordinator::digest_round::Agreement;
 use crate::available::coordinator::field_search::{CountedSearch, PAGES_PER_COUNT, Shortcut, shortcut};
 use crate::available::coordinator::lifecycle::{Meta, OperationProgress, Started};
+use crate::available::coordinator::lost_keys::lost_cause;
 use crate::available::coordinator::merged::Merged;
 use crate::available::coordinator::read_round::{ReadRound, RoundState, Sources};
 use crate::available::coordinator::replica_choice::Breadth;
@@ -135,6 +136,8 @@ pub(crate) struct Gathering {
     plan: CheckedTarget,
     pub r: QuorumSize,
     sources: Sources,
+    /// The read is for a write that replaces the whole key, so lost records don't fail it.
+    pub replaces_key: bool,
     /// What is known so far.
     pub gathered: Gathered,
     /// The whole records behind `gathered`, for writes that must not forget what a quorum holds.
@@ -165,6 +168,7 @@ impl Gathering {
             plan,
             r,
             sources,
+            replaces_key: false,
             gathered: Gathered::default(),
             records: Vec::new(),
             highest: Hlc::ZERO,
@@ -273,7 +277,12 @@ impl Gathering {
         let merged = round.merged();
         self.answered = round.answered();
         let complete_up_to = merged.complete_up_to.clone();
+        let checked =
+            (!merged.lost.is_empty() && !self.replaces_key).then(|| (merged.clone(), round.question().0.clone()));
         self.add(merged, self.range.is_some(), want);
+        if checked.is_some_and(|(merged, asked)| merged.lacks(&asked, (&self.gathered, want), site.expiry_wall())) {
+            return RoundState::Failed(lost_cause());
+        }
         if self.bytes > GATHER_BYTES_MAX {
             return RoundState::Failed(Cause::ResultTooLarge {
                 limit: GATHER_BYTES_MAX as u64,

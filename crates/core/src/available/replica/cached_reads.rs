@@ -167,7 +167,7 @@ impl LocalReplica {
         let is_ready = if is_shown {
             self.may_show_stored(&first, site)
         } else {
-            !site.out_of_service && site.replica_states.is_complete(place)
+            !site.out_of_service && site.is_whole(place)
         };
         if first.is_partition_head() || !site.routing.is_replica(site.id, place) || !is_ready {
             return None;

@@ -8,6 +8,7 @@ pub(crate) mod clears;
 mod commits;
 mod field_counts;
 pub(crate) mod held;
+mod kept_blocks;
 pub(crate) mod reads;
 pub(crate) mod service;
 mod summaries;

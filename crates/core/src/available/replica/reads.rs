@@ -43,6 +43,8 @@ pub(crate) struct ReadJob {
     pub summarized: Option<Range>,
     /// The range that the read scans, if the replica was complete there when it began.
     scanned: Option<Range>,
+    /// The scan that is under way, if it may meet a [kept block](super::kept_blocks).
+    pub first_try: Option<Box<(Range, PageSize)>>,
     pub limit: AnswerLimit,
     /// Accounts for the memory that the read holds, except for records that writes hold too.
     pub charge: Charge,
@@ -60,6 +62,7 @@ impl ReadJob {
             above: Hlc::ZERO,
             summarized: None,
             scanned: None,
+            first_try: None,
             limit,
             charge,
         }
@@ -73,7 +76,7 @@ impl ReadJob {
     }
 
     fn add_page(&mut self, page: ScanPage, site: &mut Site) {
-        self.answer.complete_up_to = page.next;
+        self.answer.complete_up_to = page.next.or(self.answer.complete_up_to.take());
         for key in page.damaged {
             site.record_damage(&key);
             if !active(Mutant::DamagedIsAbsent) {
@@ -144,6 +147,16 @@ pub(super) fn page_size(records_max: u32, bytes_max: u32) -> PageSize {
     }
 }
 
+/// True if a read would show records of an outdated replica.
+fn is_of_outdated(want: &ReadWant, site: &Site) -> bool {
+    let states = &site.replica_states;
+    let is_outdated = match want {
+        ReadWant::Records { keys, .. } => keys.iter().any(|key| states.is_outdated(site.routing.place_of(key))),
+        ReadWant::Range { range, .. } => states.has_outdated_in(range, site.routing.partitions()),
+    };
+    is_outdated && !active(Mutant::OutdatedRecordsShow)
+}
+
 impl LocalReplica {
     /// Reads. An answer that needs no waiting is returned, and the caller [passes it on](Asker::answer). Otherwise the
     /// asker is refused, or answered later.
@@ -161,6 +174,12 @@ impl LocalReplica {
         if (site.health.slow || is_summary) && site.backlog.is_full(Account::Reads) {
             asker.refuse_as(Refusal::Busy, site);
             return None;
+        }
+        if site.replica_states.has_outdated() && is_of_outdated(want, site) {
+            return Some(ReadAnswer {
+                rebuilding: true,
+                ..ReadAnswer::default()
+            });
         }
         let charge = site.backlog.charge(Account::Reads, JOB_BYTES);
         let mut job = ReadJob::new(asker, want.limit(), charge);
@@ -204,7 +223,7 @@ impl LocalReplica {
         None
     }
 
-    fn read_record(
+    pub(super) fn read_record(
         &mut self,
         id: JobId,
         job: &mut ReadJob,
@@ -237,6 +256,7 @@ impl LocalReplica {
         job.answer.rebuilding =
             !site.routing.is_own_range(range) || !site.replica_states.are_complete(range, site.routing.partitions());
         job.scanned = (!job.answer.rebuilding).then(|| range.clone());
+        job.answer.lost = site.lost_in(range);
         let clears: Vec<_> = self.cleared.of_range(range).collect();
         for (partition, at, commit) in clears {
             job.answer.cleared.push((partition, range.bucket, at));
@@ -259,10 +279,23 @@ impl LocalReplica {
             job.add_page(page, site);
             return self.wait_for(id, job, commit);
         }
+        if !site.losses.kept_blocks.is_empty() {
+            job.first_try = Some(Box::new((range.clone(), size)));
+        }
+        self.scan_page(id, job, (range, size), site);
+    }
+
+    pub(super) fn scan_page(
+        &mut self,
+        id: JobId,
+        job: &mut ReadJob,
+        (range, size): (Range, PageSize),
+        site: &mut Site,
+    ) {
         let scan = StoreOp::Scan {
+            class: site.class_of(range.bucket),
             range,
             direction: Direction::Forwards,
-            class,
             records_max: size.records_max,
             bytes_max: size.bytes_max,
             is_background: false,
@@ -308,14 +341,14 @@ impl LocalReplica {
         self.awaited.insert(token, Awaited::ReadPage(id));
     }
 
-    /// True if the record that the store has is durable, and the local replica is complete. While a write holds the
+    /// True if the record that the store has is durable, and the local replica is whole. While a write holds the
     /// record, only [`Self::read`] can tell which state is durable.
     #[inline]
     pub(crate) fn may_show_stored(&self, key: &RecordKey, site: &Site) -> bool {
         let is_held = self.held.find(key).is_some() && !active(Mutant::AtOnceUndurable);
         // The partition's clear must be durable before it hides anything.
         let is_held = is_held || self.unanswered.contains(&self.cleared.commit_of(key));
-        !site.out_of_service && !is_held && site.replica_states.is_complete(site.routing.place_of(key))
+        !site.out_of_service && !is_held && site.is_whole(site.routing.place_of(key))
     }
 
     /// Adds the record to the answer of a batch of release 0.4.0, if [`Self::read`] would answer a read of this epoch
@@ -383,6 +416,7 @@ impl LocalReplica {
     fn record_bucket(&mut self, id: JobId, job: &mut ReadJob, key: &RecordKey, site: &Site) {
         let place = site.routing.place_of(key);
         job.answer.rebuilding |= !site.replica_states.is_complete(place);
+        site.add_lost_around(key, &mut job.answer.lost);
         let at = self.cleared.at(key);
         if at == Hlc::ZERO {
             return;

@@ -19,8 +19,8 @@ use crate::available::replica::field_counts::FieldScans;
 use crate::available::replica::held::{CommitId, Current, HeldRecords, JobId};
 use crate::available::replica::reads::ReadJob;
 use crate::available::replica::writes::{
-    Purpose, WriteJob, answer_write, is_cleared_out, is_in_time, is_stray, may_have_held_dots, replaces_lost,
-    sent_timestamp, skipped_hint,
+    Purpose, WriteJob, answer_write, base_of, is_cleared_out, is_in_time, is_stray, may_have_held_dots, meets_outdated,
+    replaces_lost, sent_timestamp, skipped_hint,
 };
 use crate::base::id::{Place, Token};
 use crate::base::map::{FastMap, tighten};
@@ -153,6 +153,9 @@ impl LocalReplica {
             Awaited::ReadPage(id) => {
                 if reply == StoreReply::Failed(StoreError::Damaged) {
                     site.damage.record_somewhere();
+                    if self.read_around_block(id, site) {
+                        return None;
+                    }
                 }
                 let page = match reply {
                     StoreReply::Page(page) => Some(page),
@@ -208,7 +211,8 @@ impl LocalReplica {
         if is_stray(purpose, changes, site) {
             return self.drop_stray(purpose, changes, site);
         }
-        let is_closed = site.out_of_service || is_cleared_out(purpose, changes, site);
+        let is_closed =
+            site.out_of_service || is_cleared_out(purpose, changes, site) || meets_outdated(purpose, changes, site);
         if is_closed || full_disk::refuses_write(job.space, site) {
             let full = !is_closed;
             let result = if full {
@@ -311,6 +315,10 @@ impl LocalReplica {
                         self.complete(job, true, site);
                         asker.refuse(site);
                     }
+                    None if meets_outdated(job.purpose, &job.changes, site) => {
+                        job.result = WriteResult::Failed;
+                        self.complete(job, false, site);
+                    }
                     None if is_stray(job.purpose, &job.changes, site) => self.complete(job, true, site),
                     None if self.may_commit(id, job.purpose, site) => self.perform(id, job, site),
                     None => {
@@ -384,7 +392,8 @@ impl LocalReplica {
             } else {
                 let own_head = head.as_ref().filter(|(name, _)| name.as_bytes() == key.group());
                 let own_head = own_head.and_then(|(_, record)| record.as_lww());
-                apply::apply(&key, change, current.as_ref(), own_head, site)
+                let base = base_of((&key, &change), current.as_ref(), site);
+                apply::apply(&key, change, base, own_head, site)
             };
             if let Some(record) = changed
                 .record()

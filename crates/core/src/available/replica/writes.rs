@@ -86,12 +86,14 @@ impl WriteJob {
 impl LocalReplica {
     /// Merges a page of a rebuild.
     pub(crate) fn merge_rebuilt(&mut self, records: Vec<(RecordKey, Arc<Record>)>, site: &mut Site) {
-        let Some((first, _)) = records.first() else { return };
+        let changes = records.into_iter().map(|(key, record)| (key, Change::Merge(record)));
+        self.write_rebuilt(changes.collect(), site);
+    }
+
+    /// Commits a page of a rebuild. In an outdated replica its records replace the old ones.
+    pub(crate) fn write_rebuilt(&mut self, changes: Vec<(RecordKey, Change)>, site: &mut Site) {
+        let Some((first, _)) = changes.first() else { return };
         *self.merging.entry(site.routing.place_of(first)).or_default() += 1;
-        let changes = records
-            .into_iter()
-            .map(|(key, record)| (key, Change::Merge(record)))
-            .collect();
         self.write(Purpose::Rebuild, changes, site);
     }
 
@@ -244,6 +246,28 @@ pub(super) fn is_cleared_out(purpose: Purpose, changes: &[(RecordKey, Change)], 
     let clearing = site.replica_states.clearing();
     let is_there = |change: &(RecordKey, Change)| clearing.contains(&site.routing.place_of(&change.0));
     !clearing.is_empty() && purpose != Purpose::Gc && changes.first().is_some_and(is_there)
+}
+
+/// True if the write would build on a record of an outdated replica, which may have been deleted since.
+pub(super) fn meets_outdated(purpose: Purpose, changes: &[(RecordKey, Change)], site: &Site) -> bool {
+    let states = &site.replica_states;
+    let is_there = |change: &(RecordKey, Change)| states.is_outdated(site.routing.place_of(&change.0));
+    states.has_outdated() && purpose != Purpose::Rebuild && changes.iter().any(is_there)
+}
+
+/// The record to which a change applies. What a rebuild brings is not merged with an outdated record.
+#[inline]
+pub(super) fn base_of<'a>(
+    (key, change): (&RecordKey, &Change),
+    current: Option<&'a Arc<Record>>,
+    site: &Site,
+) -> Option<&'a Arc<Record>> {
+    let states = &site.replica_states;
+    let is_replaced = states.has_outdated()
+        && matches!(change, Change::Merge(_))
+        && !key.is_partition_head()
+        && states.is_outdated(site.routing.place_of(key));
+    current.filter(|_| !is_replaced || active(Mutant::OutdatedRecordMerged))
 }
 
 /// True if the record may hold a dot that this node has stamped under its current identity (actor epoch).

@@ -15,6 +15,7 @@ use crate::base::time::{Hlc, Time, Wall};
 use crate::model::causality::codec::record_hash;
 use crate::model::causality::{LwwRecord, Record};
 use crate::model::key::{FIELD_PREFIX, RecordKey};
+use crate::model::keyspace::range_of_key;
 use crate::model::storage::{Range, ScanPage};
 use crate::site::Site;
 
@@ -106,10 +107,17 @@ impl Check {
         let needs_age = self.question.is_aged && !active(Mutant::AgeAtPrimaryAlone);
         let age = site.age_at(*place);
         let is_old = |key: &RecordKey, clock| !needs_age || age.as_ref().is_some_and(|age| age.covers(key, clock));
+        // In a lost range, only its tombstone tells a deleted key from a lost one.
+        let is_needed = |key: &RecordKey| {
+            let lost = site.losses.of(*place).filter(|_| !active(Mutant::LostRangeCollected));
+            lost.is_some_and(|lost| {
+                lost.covers(key) || (key.sort_key().is_empty() && lost.overlapping(&range_of_key(key)).next().is_some())
+            })
+        };
         let mut differing = Vec::new();
         for (at, (seen, (key, _))) in self.seen.iter().zip(entries).enumerate() {
             let has_fields = seen.has_fields && !active(Mutant::HeadGoesBeforeFields);
-            if has_fields || !seen.clock.is_some_and(|clock| is_old(key, clock)) {
+            if has_fields || is_needed(key) || !seen.clock.is_some_and(|clock| is_old(key, clock)) {
                 differing.push(at as u16);
             }
         }

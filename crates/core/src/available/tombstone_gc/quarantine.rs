@@ -1,7 +1,7 @@
 //! Quarantine of a restored (*regressed*) disk. It may hold records that were since deleted and collected everywhere,
 //! and merging them would resurrect them. So before it deals with any peer, the node learns the other replicas'
-//! *generations* (numbered rounds of tombstone GC), and removes its records of every *place* (one partition of one
-//! bucket) whose generation it had not reached.
+//! *generations* (numbered rounds of tombstone GC), and finds every *place* (one partition of one bucket) whose
+//! generation it had not reached. A replica on disk is then marked as outdated, and any other copy is removed.
 //!
 //! ```text
 //! regressed ──for every place, a complete replica reported its generation──▶ known ──cleanup is done──▶ settled
@@ -9,7 +9,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::available::cleanup::{Cleanup, Extent};
+use crate::available::cleanup::Cleanup;
 use crate::base::id::{Epoch, NodeId, Place};
 use crate::base::mutants::{Mutant, active};
 use crate::cluster::ring::Ring;
@@ -91,12 +91,13 @@ impl Quarantine {
         self.unknown.values().flatten().copied().collect()
     }
 
-    /// Handles another replica's report of what was collected.
-    pub(crate) fn on_generations(&mut self, from: NodeId, collected: &Generations, cleanup: &mut Cleanup, site: &Site) {
+    /// Handles another replica's report of what was collected. Returns the places whose records it shows to be outdated.
+    pub(crate) fn on_generations(&mut self, from: NodeId, collected: &Generations, site: &Site) -> Vec<Place> {
+        let mut outdated = Vec::new();
         // Ignore a peer with a newer ring. It is asked again once this node knows the current replicas.
         let theirs = site.peers.ring_number_of(from);
         if !self.is_open || theirs > site.routing.ring_epoch().number {
-            return;
+            return outdated;
         }
         let epochs: BTreeMap<Place, Epoch> = collected
             .epochs
@@ -126,10 +127,11 @@ impl Quarantine {
                 );
                 let is_lww = || site.bucket(bucket).is_some_and(|it| it.conflict == Conflict::Lww);
                 let is_in_memory = || site.class_of(bucket) == StorageClass::Memory;
-                let is_spared = (active(Mutant::OldRecordsStayInMemory) && is_in_memory())
+                let is_spared = active(Mutant::NoQuarantine)
+                    || (active(Mutant::OldRecordsStayInMemory) && is_in_memory())
                     || (active(Mutant::OldLwwRecordsStay) && is_lww());
                 if !self.is_new && !is_spared {
-                    cleanup.add(place, Extent::Records);
+                    outdated.push(place);
                 }
             }
         }
@@ -139,6 +141,7 @@ impl Quarantine {
             let is_known = was_there && !rebuilding.contains(place);
             !is_known && !replicas.is_empty()
         });
+        outdated
     }
 
     /// True if another replica has reported a generation of the place, so records of it may have been collected.

@@ -106,6 +106,19 @@ impl Gathered {
         matches!(Head::of(self, wall).kind, Kind::Collection(_))
     }
 
+    /// True if no field with a clock up to this one can show, whatever it holds.
+    #[must_use]
+    pub(crate) fn hides_fields_up_to(&self, clock: Hlc, wall: Wall) -> bool {
+        let is_replaced = self.head.as_ref().is_some_and(|head| head.cleared_at >= clock);
+        is_replaced || matches!(Head::of(self, wall).kind, Kind::Expired | Kind::String(_))
+    }
+
+    /// True if a string or a field shows, so that the key exists whatever else it holds.
+    #[must_use]
+    pub(crate) fn has_shown_part(&self, wall: Wall) -> bool {
+        Head::of(self, wall).key_kind(self).is_some()
+    }
+
     /// The sort key of the first field that shows.
     #[must_use]
     pub(crate) fn first_shown(&self, wall: Wall) -> Option<Bytes> {

@@ -268,6 +268,14 @@ impl Update {
         }
     }
 
+    /// True if it replaces the whole key, and needs nothing of what was there.
+    #[must_use]
+    pub(crate) fn is_plain_set(&self) -> bool {
+        self.steps()
+            .iter()
+            .all(|step| matches!(step, Self::Set { expiry, return_old: false, .. } if *expiry != ExpiryChange::Keep))
+    }
+
     /// True if it does nothing but increment.
     #[must_use]
     pub fn is_increment(&self) -> bool {

@@ -9,6 +9,7 @@ use crate::base::packed;
 use crate::base::time::{Hlc, Wall};
 use crate::cluster::ring::RingEpoch;
 use crate::model::causality::{Dot, Timestamp};
+use crate::model::loss::LostRanges;
 use crate::model::storage::{Generation, Range, Space};
 use crate::model::summary::Summary;
 use crate::protocol::client_registry;
@@ -131,6 +132,8 @@ fn unpack_message(body: v1::Body) -> Result<Message, WireError> {
             records: lists::records(&reply.record_list)?,
             next: reply.next,
             partial: reply.is_partial,
+            lacking: unpack_lost(&reply.lacking_list)?,
+            lost: unpack_lost(&reply.lost_list)?,
             failed: reply.is_failed,
             has_clients: reply.has_clients,
             bytes_per_second: reply.bytes_per_second,
@@ -170,6 +173,7 @@ fn pack_message(message: &Message) -> Result<v1::Body, EncodeError> {
             op: reply.op.0,
             record_list: lists::push_records(&reply.answer.records),
             damaged_key_list: lists::push_keys(&reply.answer.damaged),
+            lost_list: reply.answer.lost.encode().into(),
             complete_up_to: reply.answer.complete_up_to.clone(),
             cleared_list: lists::push_cleared(&reply.answer.cleared),
             highest: reply.answer.highest.0,
@@ -238,6 +242,8 @@ fn pack_message(message: &Message) -> Result<v1::Body, EncodeError> {
             record_list: lists::push_records(&reply.records),
             next: reply.next.clone(),
             is_partial: reply.partial,
+            lacking_list: reply.lacking.encode().into(),
+            lost_list: reply.lost.encode().into(),
             is_failed: reply.failed,
             has_clients: reply.has_clients,
             bytes_per_second: reply.bytes_per_second,
@@ -263,6 +269,7 @@ fn unpack_read_reply(reply: v1::ReadReply) -> Result<ReadReply, WireError> {
     let answer = ReadAnswer {
         records: lists::records(&reply.record_list)?,
         damaged: lists::keys(&reply.damaged_key_list)?,
+        lost: unpack_lost(&reply.lost_list)?,
         complete_up_to: reply.complete_up_to,
         cleared: cleared
             .map(|(partition, bucket, at)| (partition, bucket, at.possible()))
@@ -278,6 +285,10 @@ fn unpack_read_reply(reply: v1::ReadReply) -> Result<ReadReply, WireError> {
         attempt: attempt(reply.attempt)?,
         answer,
     })
+}
+
+fn unpack_lost(list: &[u8]) -> Result<LostRanges, WireError> {
+    LostRanges::decode(list).map_err(|_| WireError::Malformed)
 }
 
 fn unpack_summary(digest: &[u8], counted: u32) -> Result<Option<Box<Summary>>, WireError> {

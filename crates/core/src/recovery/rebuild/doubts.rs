@@ -58,7 +58,7 @@ impl Doubts {
                 }
             }
             // The old replicas of a move have acknowledged each write without its target.
-            Some(ReplicaState::Copying | ReplicaState::Clearing) | None => {}
+            Some(ReplicaState::Copying | ReplicaState::Clearing | ReplicaState::Outdated) | None => {}
         }
     }
 

@@ -7,7 +7,10 @@
 //! ```
 
 mod doubts;
+mod gap;
 mod link;
+mod pulls;
+pub(crate) mod replacement;
 mod sources;
 
 use std::collections::BTreeMap;
@@ -19,12 +22,15 @@ use crate::base::limits::{PULL_BYTES_MAX, PULL_RECORDS_MAX, PULLS_GIVEN_MAX, PUL
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
 use crate::model::causality::codec;
-use crate::model::hashes::{self, HashRange};
+use crate::model::hashes;
 use crate::model::key::RecordKey;
 use crate::model::storage::{DiskSpace, Generation, Range, ReplicaState, ScanPage, StoreReply};
 use crate::protocol::message::{Message, Pull, PullReply};
 use crate::recovery::rebuild::doubts::Doubts;
+use crate::recovery::rebuild::gap::inherit_lost;
 use crate::recovery::rebuild::link::{Link, Trip};
+pub(crate) use crate::recovery::rebuild::pulls::first_page;
+use crate::recovery::rebuild::pulls::{MERGE_MS, PULL_TIMEOUT_MS};
 pub(crate) use crate::recovery::rebuild::sources::Aim;
 pub use crate::recovery::rebuild::sources::Shortfall;
 use crate::recovery::rebuild::sources::Sources;
@@ -34,14 +40,10 @@ use crate::site::background::pacer::Pacer;
 use crate::site::background::{Runs, microseconds_at, page_at};
 use crate::site::backlog::Account;
 
-/// How long an unanswered pull is waited for, in milliseconds.
-const PULL_TIMEOUT_MS: u64 = 5_000;
 /// The delay before retrying a place of which something could not be read or merged, in milliseconds.
 const AGAIN_MS: u64 = 5_000;
 /// How long a replica that refused is not asked, in milliseconds. Most often it is about to hear of a new ring.
 const REFUSED_MS: u64 = 100;
-/// How soon to check whether pages have become durable, in milliseconds.
-const MERGE_MS: u64 = 2;
 /// Each record counts as this many extra bytes against the rate: small ones cost CPU rather than network.
 const RECORD_COST_BYTES: u64 = 128;
 /// A record that both nodes have costs its weight divided by this: it is hashed, but neither sent nor written.
@@ -114,24 +116,15 @@ pub struct Rebuild {
     due: Time,
 }
 
-/// The first page of a range, which both sides of a pull read.
-pub(crate) fn first_page(range: Range, bytes_per_second: u64, site: &Site) -> HashRange {
-    let class = site.class_of(range.bucket);
-    HashRange::new(
-        range,
-        class,
-        page_at(bytes_per_second, PULL_RECORDS_MAX, PULL_BYTES_MAX),
-    )
-}
-
 impl Rebuild {
     /// Plans to pull a place; true if there is nothing to pull: no other node holds a copy.
-    pub fn begin(&mut self, place: Place, aim: Aim, site: &Site) -> bool {
+    pub fn begin(&mut self, place: Place, aim: Aim, site: &mut Site) -> bool {
         self.forget(place);
         let sources = Sources::new(place, aim, site);
         let at = site.now.time;
         if sources.is_done() {
             self.doubts.on_sources_read(place, sources.is_proven());
+            sources.gap.record_lost(place, site);
             return true;
         }
         if aim == Aim::Restore {
@@ -143,7 +136,7 @@ impl Rebuild {
     }
 
     /// Plans to pull a place again, after a pause, because some of what came could not be merged.
-    pub(crate) fn begin_again(&mut self, place: Place, aim: Aim, site: &Site) {
+    pub(crate) fn begin_again(&mut self, place: Place, aim: Aim, site: &mut Site) {
         self.begin(place, aim, site);
         self.rest(aim, place, None, site);
     }
@@ -320,6 +313,7 @@ impl Rebuild {
             return false;
         }
         take_over(place, reply.generation, site);
+        inherit_lost(place, &reply.lost, site);
         self.charge(&pulling, reply, site);
         for key in &pulling.own_damaged {
             if reply.records.iter().any(|(sent, _)| sent == key) {
@@ -344,6 +338,7 @@ impl Rebuild {
         let next = page_end.filter(|next| end.is_none_or(|end| *next < end));
         if let Some(sources) = self.left.get_mut(&(aim, place)) {
             sources.record_read(share);
+            sources.on_lacking(from, reply);
             sources.on_page(from, reply.partial, next);
         }
         self.end_if_read(aim, place, site);
@@ -362,11 +357,7 @@ impl Rebuild {
         if !sources.is_done() {
             return;
         }
-        if let Some(hole) = site.replica_states.hole(place)
-            && !sources.has_complete_copy
-        {
-            site.record_lost_range(place.1, hole.start.clone());
-        }
+        std::mem::take(&mut sources.gap).record_lost(place, site);
         self.doubts.on_sources_read(place, sources.is_proven());
         self.left.remove(&(aim, place));
         self.pulled.insert(place, aim);

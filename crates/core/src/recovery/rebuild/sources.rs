@@ -7,7 +7,10 @@ use smallvec::SmallVec;
 use crate::base::id::{NodeId, Place};
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
+use crate::model::loss::LostRanges;
 use crate::model::quorum::{QuorumSize, Replica};
+use crate::protocol::message::PullReply;
+use crate::recovery::rebuild::gap::Gap;
 use crate::site::Site;
 
 /// A leaving replica that fails to read a page this many times in a row has a damaged disk: the others are read
@@ -74,7 +77,8 @@ pub(super) struct Sources {
     /// Replicas that have not been read to their end; one that is being read comes first.
     sources: SmallVec<[Source; 3]>,
     /// One of the replicas that were read was complete.
-    pub has_complete_copy: bool,
+    has_complete_copy: bool,
+    pub gap: Gap,
 }
 
 #[derive(Debug)]
@@ -86,6 +90,8 @@ struct Source {
     is_spare: bool,
     /// A page came from a copy that is not complete.
     is_partial: bool,
+    /// What those pages lack; `None` if the replica can't tell.
+    lacking: Option<LostRanges>,
     /// Pages in a row that could not be read.
     failures: u8,
     /// The replica is not asked before this time.
@@ -142,6 +148,7 @@ impl Sources {
             read: 0.0,
             leaver,
             has_complete_copy: false,
+            gap: Gap::default(),
             sources: (others
                 .iter()
                 .map(|replica| Source::new(replica.node, is_spare(replica))))
@@ -198,6 +205,18 @@ impl Sources {
         Some((source.node, source.next.clone()))
     }
 
+    /// Notes what a page lacks. This comes before [`Self::on_page`].
+    pub(crate) fn on_lacking(&mut self, from: NodeId, page: &PullReply) {
+        let Some(source) = self.sources.iter_mut().find(|source| source.node == from) else {
+            return;
+        };
+        if page.partial && page.lacking.is_empty() {
+            source.lacking = None;
+        } else if let Some(lacking) = &mut source.lacking {
+            lacking.add_all(page.lacking.as_slice());
+        }
+    }
+
     /// A page has come. Without `next` it was the last one.
     pub(crate) fn on_page(&mut self, from: NodeId, is_partial: bool, next: Option<Bytes>) {
         let Some(at) = self.sources.iter().position(|source| source.node == from) else {
@@ -211,6 +230,7 @@ impl Sources {
             return self.sources.insert(0, source);
         }
         self.has_complete_copy |= !source.is_partial;
+        self.gap.narrow(source.lacking);
         let is_leaver = self.leaver.take().is_some();
         if !source.is_partial && !source.is_spare {
             let left_of = |needed: usize| if is_leaver { 0 } else { needed.saturating_sub(1) };
@@ -228,11 +248,13 @@ impl Sources {
 
     /// A replica could not read a page.
     pub(crate) fn on_failed(&mut self, from: NodeId) {
+        let has_others = self.sources.len() > 1;
         let Some(source) = self.sources.iter_mut().find(|source| source.node == from) else {
             return;
         };
         source.failures = source.failures.saturating_add(1);
-        if self.leaver == Some(from) && source.failures >= FAILURES_MAX && self.sources.len() > 1 {
+        if self.leaver == Some(from) && source.failures >= FAILURES_MAX && has_others {
+            source.lacking = None;
             self.has_skipped_leaver = true;
             self.on_page(from, true, None);
         }
@@ -279,6 +301,7 @@ impl Source {
             is_spare,
             next: None,
             is_partial: false,
+            lacking: Some(LostRanges::default()),
             failures: 0,
             due: Time(0),
         }

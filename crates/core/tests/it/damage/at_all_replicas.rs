@@ -104,6 +104,32 @@ fn damaged_blocks_of_one_partition_at_all_replicas_are_a_loss_only_if_they_overl
     }
 }
 
+/// The hole of the first replica spans two blocks, and so overlaps the others' holes, of which only one part is shared.
+#[test]
+fn only_the_keys_that_all_replicas_lack_give_errors_until_their_loss_is_accepted() {
+    let (mut cluster, names) = written();
+    let blocks = [&[0..2, 8..9, 20..22][..], &[4..6, 6..9], &[7..10, 10..12]];
+    for (disk, blocks) in cluster.disks.values_mut().zip(blocks) {
+        for block in blocks {
+            disk.damage_block(&names[block.clone()]);
+        }
+    }
+    let node = cluster.names[0];
+    cluster.scrub_all();
+    let failing = |cluster: &mut Cluster| {
+        let fails = |at: &usize| {
+            let key = String::from_utf8(names[*at].partition_key().into_owned()).expect("text");
+            matches!(cluster.ask(node, get(REDIS, &key, R_ALL)), Outcome::Failed(_))
+        };
+        Vec::from_iter((0..30).filter(fails))
+    };
+    assert_eq!(failing(&mut cluster), [8]);
+    for node in cluster.names.clone() {
+        cluster.step(node, Input::DropLost);
+    }
+    assert_eq!((failing(&mut cluster), cluster.losses().1), (Vec::new(), 0));
+}
+
 /// A node that is cut off gives up a block with these records. Returns what its disk would tell the next start.
 fn discard_block(cluster: &mut Cluster, node: NodeId, names: &[RecordKey]) -> BootState {
     cluster.cut(node);

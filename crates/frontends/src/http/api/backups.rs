@@ -137,7 +137,7 @@ pub struct BackupContent {
     pub encrypted: bool,
     /// With the tables, as `ddb.NAME`.
     pub buckets: Vec<String>,
-    /// The buckets that it lacks, each with the reason.
+    /// The buckets that it lacks, each with the reason. One that is in `buckets` too lacks only its lost keys.
     pub missing: BTreeMap<String, String>,
     /// The buckets that were read in one data centre alone, and may lack the writes of the others.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

@@ -47,6 +47,7 @@ fn outcome_of(command: &Command) -> Outcome {
             counted: 0,
             next: Some(Bytes::from_static(b"\xff")),
             next_hash: Some(1),
+            first_lost: None,
             answered: Answered::default(),
         })),
         Command::Batch(batch) => Outcome::Batch(batch.commands.iter().map(outcome_of).collect()),

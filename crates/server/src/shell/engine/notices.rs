@@ -77,7 +77,7 @@ pub fn log(notice: &Notice, ring: &Ring, before: &Ring) {
         }
         Notice::LostRange { bucket } => tracing::error!(
             bucket = name_of(*bucket),
-            "blocks of a table are damaged, and no replica has all of their range: records with unknown keys are lost"
+            "no replica has all records of a range of keys: records with unknown keys are lost"
         ),
         Notice::Corruption {
             file,

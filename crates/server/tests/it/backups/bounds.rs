@@ -118,10 +118,9 @@ fn a_record_that_no_replica_can_read_makes_the_backup_partial() {
         eventually("the groups have leaders", SOON, || {
             cluster[0].groups().iter().all(|group| group["state"] != "stopped")
         });
-        assert_has(
-            &refused(&cluster, "backup now --full"),
-            &format!("all but bucket '{bucket}'"),
-        );
+        let refusal = refused(&cluster, "backup now --full");
+        assert_has(&refusal, "partial");
+        assert_has(&refusal, &format!("bucket '{bucket}'"));
         assert_eq!(run(&cluster, "backup status")["last_good"], good);
     }
 }
@@ -141,7 +140,7 @@ fn damage(node: &Node, value: &[u8]) {
     assert!(copies > 0, "the value files of {} lack the value", node.name);
 }
 
-/// The values are long, so the damage is that of one record. A corrupt block's keys would read as absent after seconds.
+/// The values are long, so the damage is that of one record.
 #[test]
 #[ignore = "slow: cargo xtask ci slow-tests"]
 fn a_record_that_none_of_three_replicas_can_read_makes_the_backup_partial() {
@@ -178,7 +177,8 @@ fn a_record_that_none_of_three_replicas_can_read_makes_the_backup_partial() {
         });
 
         let refusal = refused(&cluster, "backup now --full");
-        assert_has(&refusal, &format!("all but bucket '{bucket}'"));
+        let part = if bucket == "redis" { "the lost keys of " } else { "" };
+        assert_has(&refusal, &format!("all but {part}bucket '{bucket}'"));
         assert!(!refusal.contains(&format!("bucket '{other}'")), "{refusal}");
         assert_eq!(run(&cluster, "backup status")["last_good"], good);
         run(&cluster, &format!("restore {good} --bucket {bucket} --as saved --yes"));

@@ -86,5 +86,10 @@ fn a_wiped_node_names_the_bucket_of_which_it_had_the_only_copies() {
     let log = cluster[2].log();
     let doubts = Vec::from_iter(log.lines().filter(|line| line.contains("were left to fill")));
     assert!(matches!(doubts[..], [line] if line.contains("single")), "{doubts:?}");
+    let lost = come(&cluster[2], &[&table::RECORDS_LOST]);
+    cluster[0].get("/v1/keys/single").expect(503);
+    cluster[2].ask("DELETE", "/v1/admin/lost", &[], b"").expect(200);
+    lost.go(&cluster[2]);
+    cluster[0].get("/v1/keys/single").expect(200);
     seen.go_in_time(&cluster[2]);
 }

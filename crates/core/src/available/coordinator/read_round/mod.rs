@@ -8,6 +8,7 @@
 //! [Spares](super::replica_choice) are asked if others fail or lag. A new ring or room for long replies restarts it.
 
 mod read_repair;
+mod salvage;
 mod write_back;
 
 use std::sync::Arc;
@@ -65,6 +66,8 @@ pub(crate) struct ReadRound {
     long_answers: LongAnswers,
     /// The read fails if a replica has more to send. Its client then asks for less.
     pub bytes_max: usize,
+    /// Corrupt records fail the read only if a replica that has not answered may have a good copy.
+    pub salvages: bool,
     write_back: Option<Box<WriteBack>>,
     spares: Spares,
     /// When the spares are asked after all.
@@ -146,6 +149,7 @@ impl ReadRound {
             other_ring: OtherRing::default(),
             long_answers,
             bytes_max: usize::MAX,
+            salvages: false,
             write_back: None,
             spares: Spares::default(),
             spares_due: Time::NEVER,
@@ -310,6 +314,10 @@ impl ReadRound {
     pub(crate) fn state(&mut self, site: &mut Site) -> RoundState {
         if let LongAnswers::GivenUp(cause) = &self.long_answers {
             return RoundState::Failed(cause.clone());
+        }
+        let is_spoilt = self.salvages && self.verdict() == Verdict::Unreachable && self.damaged().next().is_some();
+        if is_spoilt && !self.count_damaged_answers(site) {
+            return RoundState::Pending;
         }
         match self.verdict() {
             Verdict::Pending => return RoundState::Pending,

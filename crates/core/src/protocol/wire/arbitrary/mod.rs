@@ -23,6 +23,7 @@ use crate::model::causality::{Record, codec};
 use crate::model::command::{Command, LeaderWait, Options, Put, PutAction, PutContext, Target, Ttl, UpdateKey};
 use crate::model::key::RecordKey;
 use crate::model::keyspace::{Steps, UpdateReply};
+use crate::model::loss::LostRanges;
 use crate::model::outcome::{Answered, Cause, Certainty, Failure, Outcome, Written};
 use crate::model::quorum::{DcId, QuorumSize};
 use crate::model::storage::{Generation, Range, Space};
@@ -367,8 +368,11 @@ fn message() -> impl Strategy<Value = Message> {
             (counted(), counted(), counted().prop_map(Epoch)),
         )
             .prop_map(|(op, records, next, (partial, failed), (pinned, collected, epoch))| {
+                let ranges = || records.iter().map(|(key, _)| Range::of_record(key));
                 Message::PullReply(PullReply {
                     op,
+                    lacking: LostRanges::undated(ranges().take(1)),
+                    lost: LostRanges::undated(ranges().skip(1)),
                     records,
                     next,
                     partial,

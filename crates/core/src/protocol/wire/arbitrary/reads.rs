@@ -6,7 +6,9 @@ use crate::base::id::{BucketId, PartitionId};
 use crate::base::limits::FRAME_BYTES_MAX;
 use crate::base::time::Wall;
 use crate::model::causality::arbitrary::{bytes, hlc, record_key};
+use crate::model::loss::LostRanges;
 use crate::model::read::ReadWant;
+use crate::model::storage::Range;
 use crate::model::summary::{Detail, Summary};
 use crate::protocol::message::ReadAnswer;
 use crate::protocol::wire::arbitrary::{range, records};
@@ -55,6 +57,7 @@ pub(super) fn read_answer() -> impl Strategy<Value = ReadAnswer> {
         .prop_map(
             |(records, damaged, complete_up_to, cleared, highest, rebuilding, withheld_bytes, summary)| ReadAnswer {
                 records,
+                lost: LostRanges::undated(damaged.iter().skip(1).map(Range::of_record)),
                 damaged,
                 complete_up_to,
                 cleared,

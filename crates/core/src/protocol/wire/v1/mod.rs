@@ -163,6 +163,8 @@ pub(super) struct ReadReply {
     pub(super) digest: Bytes,
     #[prost(uint32, tag = "11")]
     pub(super) counted: u32,
+    #[prost(bytes = "bytes", tag = "12")]
+    pub(super) lost_list: Bytes,
 }
 
 /// A batch of reads, or the copies that answer it.
@@ -318,6 +320,10 @@ pub(super) struct PullReply {
     pub(super) has_clients: bool,
     #[prost(uint64, optional, tag = "10")]
     pub(super) bytes_per_second: Option<u64>,
+    #[prost(bytes = "bytes", tag = "11")]
+    pub(super) lacking_list: Bytes,
+    #[prost(bytes = "bytes", tag = "12")]
+    pub(super) lost_list: Bytes,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]

@@ -1,0 +1,148 @@
+//! A block of a table is corrupt at all replicas: its keys give errors, and a backup is partial.
+
+use std::collections::BTreeSet;
+
+use torc_frontends::findings::table;
+
+use super::{REPAIR_TIME_MAX, files_with, flip, value};
+use crate::harness::{Cluster, Settings, done, err, eventually, torc, torc_with};
+use crate::health::come;
+
+const KEYS: usize = 60;
+const LOST: usize = 7;
+
+/// The keys that a bucket does not give with their values. Each must be answered with this status.
+fn unread(cluster: &Cluster, bucket: &str, status: u16) -> BTreeSet<usize> {
+    let is_unread = |at: &usize| {
+        let answer = cluster[0].get(&format!("/v1/kv/{bucket}/k{at}"));
+        assert!(
+            answer.body == value(*at) || answer.status == status,
+            "k{at}: {}",
+            answer.status
+        );
+        answer.status != 200
+    };
+    (0..KEYS).filter(is_unread).collect()
+}
+
+fn restart(cluster: &mut Cluster, meanwhile: impl FnOnce(&Cluster)) {
+    cluster.stop_all();
+    meanwhile(cluster);
+    cluster.start_all();
+    cluster.await_ready();
+}
+
+fn corrupt_block(cluster: &Cluster) {
+    for node in &cluster.nodes {
+        let found = files_with(&node.dir, "/tables/records/").into_iter().find_map(|file| {
+            let bytes = std::fs::read(&file).expect("readable");
+            Some((file, memchr::memmem::find(&bytes, &value(LOST)[100..132])?))
+        });
+        let (file, at) = found.expect("the value is in a table");
+        flip(&file, at);
+    }
+}
+
+/// A cluster that has made a whole backup, and has then lost the block of one key of the bucket `users`.
+fn after_a_loss(nodes: u16, target: &tempfile::TempDir) -> Cluster {
+    let mut cluster = Cluster::start(&Settings {
+        nodes,
+        top: "partitions = 16",
+        tables: &format!("[backup]\nto = {:?}\nevery_hours = 0", target.path()),
+        buckets: &[("users", r#"{"conflict": "lww", "w": "all"}"#)],
+        ..Settings::default()
+    });
+    for at in 0..KEYS {
+        eventually("the key is written", REPAIR_TIME_MAX, || {
+            cluster[0]
+                .ask("PUT", &format!("/v1/kv/users/k{at}"), &[], &value(at))
+                .status
+                == 204
+        });
+    }
+    done(&torc(&cluster, &["backup", "now"]));
+    restart(&mut cluster, |_| {});
+    eventually("the start has moved the log into tables", REPAIR_TIME_MAX, || {
+        cluster[0].ask("PUT", "/v1/kv/redis/busy", &[], b"v");
+        (cluster.nodes.iter()).all(|node| files_with(&node.dir.join("store"), ".log").len() == 1)
+    });
+    cluster.stop_all();
+    corrupt_block(&cluster);
+    cluster.start_all();
+    for node in 0..cluster.nodes.len() {
+        eventually("the scrub begins", REPAIR_TIME_MAX, || {
+            let words = ["admin", "scrub", "--run", "--rate", "1GiB"];
+            torc_with(&cluster, node, &words, b"").status.success()
+        });
+    }
+    for node in &cluster.nodes {
+        eventually("the loss is found", REPAIR_TIME_MAX, || {
+            node.log().contains("unknown keys are lost")
+        });
+    }
+    cluster.await_ready();
+    cluster
+}
+
+/// The backup lacks exactly the keys that give errors, says so, and is not what `latest` restores.
+fn assert_backup_is_partial(cluster: &Cluster) {
+    let lost = unread(cluster, "users", 503);
+    assert!(lost.contains(&LOST) && lost.len() < 10, "{lost:?}");
+    let backup = torc(cluster, &["backup", "now"]);
+    assert_eq!(backup.status.code(), Some(1), "{backup:?}");
+    assert!(err(&backup).contains("partial"), "{backup:?}");
+    assert!(done(&torc(cluster, &["backup", "list"])).contains("partial: lacks lost keys of users"));
+    let restore = |id: &str, name: &str| {
+        let output = torc(cluster, &["restore", id, "--bucket", "users", "--as", name, "--yes"]);
+        done(&output) + &err(&output)
+    };
+    let list = cluster[0].json("/v1/backup/list");
+    let newest = list["backups"][0]["id"].as_str().expect("an ID");
+    assert!(restore(newest, "partial-users").contains("is partial"));
+    assert_eq!(unread(cluster, "partial-users", 404), lost);
+    assert!(!restore("latest", "whole-users").contains("is partial"));
+    assert_eq!(unread(cluster, "whole-users", 200), BTreeSet::new());
+}
+
+/// The lost keys read as absent once the replicas had pooled their records, and later backups counted as good.
+#[test]
+#[ignore = "takes seconds: cargo xtask ci tests"]
+fn lost_keys_give_errors_and_make_backups_partial_until_the_loss_is_accepted() {
+    let target = tempfile::tempdir().expect("a folder");
+    let mut cluster = after_a_loss(3, &target);
+    restart(&mut cluster, |_| {});
+    assert_backup_is_partial(&cluster);
+    let mut redis = cluster[1].resp();
+    redis.insist(&[b"TORC.USE", b"users"]);
+    for line in [
+        "GET k7",
+        "EXISTS k7",
+        "APPEND k7 x",
+        "HSET k7 f v",
+        "HLEN k7",
+        "DBSIZE",
+        "KEYS *",
+    ] {
+        let reply = redis.call(line);
+        assert!(format!("{reply:?}").contains("may be lost"), "{line}: {reply:?}");
+    }
+    let before = unread(&cluster, "users", 503);
+    redis.insist(&[b"SET", b"k7", &value(LOST)]);
+    let mut lost = unread(&cluster, "users", 503);
+    assert!(lost.insert(LOST) && lost == before, "{lost:?}");
+    for node in 0..3 {
+        let finding = come(&cluster[node], &[&table::RECORDS_LOST]);
+        done(&torc_with(&cluster, node, &["admin", "scrub", "--drop-lost"], b""));
+        finding.go(&cluster[node]);
+    }
+    assert_eq!(unread(&cluster, "users", 404).len(), before.len() - 1);
+    done(&torc(&cluster, &["backup", "now"]));
+}
+
+/// The only replica keeps the corrupt block, through which no scan gets, so the backup lacked the whole bucket.
+#[test]
+#[ignore = "takes seconds: cargo xtask ci tests"]
+fn the_backup_of_a_single_node_has_the_keys_around_a_corrupt_block() {
+    let target = tempfile::tempdir().expect("a folder");
+    assert_backup_is_partial(&after_a_loss(1, &target));
+}

@@ -1,0 +1,166 @@
+//! Scenarios in which a replica can't tell whether a key is deleted or lost: all copies of its range are corrupt, or
+//! its disk was restored after tombstone GC. A lost key must not read as absent, and a deleted one must not return.
+
+use bytes::Bytes;
+use torc_core::base::id::BucketId;
+use torc_core::model::bucket::{Bucket, Conflict};
+use torc_core::model::command::{Command, Keys, KeysStart, KeysWant, Options, Target, ViewKey};
+use torc_core::model::key::RecordKey;
+use torc_core::model::keyspace::{Position, Update, Want};
+use torc_core::model::outcome::{Cause, Outcome};
+use torc_core::model::quorum::QuorumSize::{All, One};
+use torc_core::protocol::effect::Input;
+
+use crate::scenarios::fixture::{A, B, BUCKET, EVER_US, Fixture, SOURCE, TARGET};
+use crate::setup::releases::ReleasePlan;
+use crate::world::lifecycle::Death;
+
+/// The key gives an error through a restart and a move, until the operator accepts the loss.
+pub(crate) fn a_block_is_corrupt_at_all_replicas(seed: u64) {
+    let mut fixture = with_replicas(seed, &[A, B], Conflict::Siblings);
+    fixture.put(A, "v", All, &[]);
+    let name = fixture.name();
+    lose(&mut fixture, &name);
+    assert!(is_lost(fixture.ask(A, fixture.to_read(One), &[])));
+    assert!(is_lost(fixture.ask(A, to_walk(&fixture, KeysWant::Keys(10)), &[])));
+    let readable = fixture.outcome_of(A, to_walk(&fixture, KeysWant::Readable(10)));
+    assert!(
+        matches!(&readable, Outcome::Keys(page) if page.first_lost.is_some()),
+        "{readable:?}"
+    );
+    for host in [A, B] {
+        fixture.kill(host);
+        fixture.start(host);
+    }
+    assert!(is_lost(fixture.ask(A, fixture.to_read(All), &[])), "after a restart");
+    fixture.move_to(&[SOURCE, TARGET]);
+    assert!(is_lost(fixture.ask(A, fixture.to_read(All), &[])), "after a move");
+    for host in [SOURCE, TARGET] {
+        fixture.world.step(host, Input::DropLost);
+    }
+    assert!(fixture.get(A, All, &[]).is_empty());
+}
+
+/// The hash must not read as whole, until it is deleted and written anew.
+pub(crate) fn a_field_is_corrupt_at_all_replicas(seed: u64) {
+    let conflict = [Conflict::Lww, Conflict::Merge][seed as usize % 2];
+    let mut fixture = with_replicas(seed, &[A, B], conflict);
+    let set = |field: &'static str| Update::HashSet(vec![(field.into(), "v".into())]);
+    for field in ["kept", "lost"] {
+        fixture.update(A, set(field), All);
+    }
+    let field = fixture.name().with_sort_key(b"\x01lost");
+    lose(&mut fixture, &field);
+    let whole = Want::AllFields(Position::default());
+    assert!(is_lost(fixture.ask(A, to_view(&fixture, whole.clone()), &[])));
+    assert!(is_lost(fixture.ask(A, fixture.to_update(set("lost"), All), &[])));
+    let kept = fixture.outcome_of(A, to_view(&fixture, Want::Fields(vec!["kept".into()])));
+    assert_eq!(kept.found_bytes(), "keptv".len(), "{kept:?}");
+    fixture.update(A, Update::Del, All);
+    fixture.update(A, set("lost"), All);
+    let anew = fixture.outcome_of(A, to_view(&fixture, whole));
+    assert_eq!(anew.found_bytes(), "lostv".len(), "{anew:?}");
+}
+
+/// Only its tombstone shows that the key is not lost any more.
+pub(crate) fn a_lost_key_is_deleted(seed: u64) {
+    let mut fixture = with_replicas(seed, &[A, B], Conflict::Siblings);
+    fixture.put(A, "v", All, &[]);
+    let name = fixture.name();
+    lose(&mut fixture, &name);
+    fixture.put(A, "new", All, &[]);
+    assert_eq!(fixture.get(A, All, &[]), ["new"]);
+    fixture.ask(A, fixture.to_write(None, All), &[]);
+    collect(&mut fixture);
+    assert!(fixture.get(A, All, &[]).is_empty());
+}
+
+/// The old disk has a deleted value. It must keep that while a replica is away which may have the only replacement,
+/// show it to nobody, and not merge it with the key's next value.
+pub(crate) fn an_old_disk_waits_for_its_replacement(seed: u64) {
+    let mut fixture = with_replicas(seed, &[A, B, SOURCE], Conflict::Siblings);
+    fixture.put(A, "deleted", All, &[]);
+    fixture.world.hosts[SOURCE].copy = Some(fixture.world.hosts[SOURCE].disk.copy());
+    let old = fixture.world.current(SOURCE, &fixture.name()).cloned();
+    fixture.ask(A, fixture.to_write(None, All), &[]);
+    collect(&mut fixture);
+    assert!(!fixture.holds(A), "not collected");
+    fixture.put(A, "next", All, &[]);
+    fixture.kill(B);
+    fixture.world.kill(SOURCE, Death::Restore, EVER_US);
+    fixture.is_strict = false;
+    for _ in 0..2 {
+        fixture.start(SOURCE);
+        fixture.pass_ms(10_000);
+        assert_eq!(fixture.world.current(SOURCE, &fixture.name()), old.as_ref());
+        assert_eq!(fixture.get(SOURCE, One, &[]), ["next"]);
+        fixture.kill(SOURCE);
+    }
+    fixture.start(B);
+    fixture.start(SOURCE);
+    fixture.until(|fixture| fixture.node(SOURCE).rebuilding().is_empty());
+    assert_eq!(fixture.get(SOURCE, All, &[]), ["next"]);
+}
+
+/// Lost ranges are stored only once the present release is in force.
+fn with_replicas(seed: u64, replicas: &[usize], conflict: Conflict) -> Fixture {
+    let bucket = Bucket {
+        n: replicas.len() as u8,
+        ..Bucket::available(BucketId(1), BUCKET, conflict)
+    };
+    let mut fixture = Fixture::with_setup(seed, TARGET + 1, bucket, |setup| setup.releases = ReleasePlan::PRESENT);
+    fixture.move_to(replicas);
+    fixture
+}
+
+/// Corrupts a block with this record at `A` and `B`, and waits until both have given it up.
+fn lose(fixture: &mut Fixture, name: &RecordKey) {
+    for host in [A, B] {
+        let disk = &mut fixture.world.hosts[host].disk;
+        disk.sync_in_background();
+        assert!(disk.corrupt(name, name));
+    }
+    for host in [A, B] {
+        fixture.world.scrub(host);
+    }
+    fixture.until(|fixture| {
+        let has_given_up =
+            |host: &usize| !fixture.world.hosts[*host].disk.has_damage() && fixture.node(*host).rebuilding().is_empty();
+        [A, B].iter().all(has_given_up)
+    });
+    fixture.pass_ms(1_000);
+}
+
+/// Runs tombstone GC for longer than a tombstone must stay.
+fn collect(fixture: &mut Fixture) {
+    for _ in 0..52 {
+        fixture.world.gc(A);
+        fixture.pass_ms(5_000);
+    }
+}
+
+fn is_lost(outcome: Option<Outcome>) -> bool {
+    let Some(Outcome::Failed(failure)) = outcome else {
+        return false;
+    };
+    matches!(failure.cause, Cause::Unavailable(text) if text.contains("may be lost"))
+}
+
+fn to_walk(fixture: &Fixture, want: KeysWant) -> Command {
+    Command::Keys(Keys {
+        bucket: fixture.bucket,
+        start: KeysStart::Beginning,
+        want,
+        options: Options::default(),
+    })
+}
+
+fn to_view(fixture: &Fixture, want: Want) -> Command {
+    let target = Target {
+        bucket: fixture.bucket,
+        key: Bytes::copy_from_slice(&fixture.name().partition_key()),
+        sort: Bytes::new(),
+    };
+    let options = Options::default();
+    Command::View(ViewKey { target, want, options })
+}
