@@ -15,6 +15,7 @@ mod format;
 mod fuzzing;
 pub mod restore;
 pub mod save;
+pub mod table_backups;
 mod targets;
 mod task;
 mod verify;

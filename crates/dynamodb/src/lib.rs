@@ -39,5 +39,10 @@ pub use dispatch::operations::{Operation, RequestPlan};
 pub use dispatch::response::Response;
 pub use protocol::caller::{Access, Attempt, Caller, Need, TableNames};
 pub use protocol::error::{Error, ErrorKind, Result};
+pub use protocol::reply::BackupReply;
 pub use protocol::table_names::is_table_name;
-pub use tables::{Restore, RestoreStep, Schemas};
+pub use tables::backups::{
+    Backup, BackupArn, BackupCall, BackupName, BackupRequest, ContinuousBackups, Conversion, CreateBackup, ListBackups,
+    NamedTable, RestoreSource, RestoreTable, Window,
+};
+pub use tables::{Restore, RestoreStep, SavedTable, SavedTables, Schemas};

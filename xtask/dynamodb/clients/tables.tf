@@ -57,6 +57,9 @@ resource "aws_dynamodb_table" "orders" {
     attribute_name = "expires"
     enabled        = true
   }
+  point_in_time_recovery {
+    enabled = !var.grown
+  }
 }
 
 resource "aws_dynamodb_table" "settings" {

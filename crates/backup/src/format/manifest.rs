@@ -13,6 +13,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use torc_core::access::{Access, User};
 use torc_core::base::features;
+use torc_dynamodb::{BackupName, SavedTables};
 use torc_txn::feed::BackupPoint;
 
 use crate::error::{Error, Result};
@@ -49,6 +50,9 @@ pub struct Manifest {
     pub events: u16,
     /// The cluster's users, encoded by `Access::saved_users`. Only an encrypted backup has them.
     pub users: Option<Binary>,
+    /// Set if DynamoDB's CreateBackup asked for the backup.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub name: Option<BackupName>,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -88,6 +92,9 @@ pub struct SavedGroup {
     pub(crate) last: SavedMark,
     /// In the tables' bucket: the names of the DynamoDB tables at the last backup point.
     pub tables: Vec<String>,
+    /// In the tables' bucket: what DynamoDB's API shows of those tables. Release 0.5.0 saves none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) definitions: Option<SavedTables>,
 }
 
 /// A backup point as it is stored: every write that was acknowledged before it has a revision up to `revision`.

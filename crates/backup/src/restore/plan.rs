@@ -8,6 +8,7 @@ use torc_core::cluster::backups::JobChange;
 use torc_core::cluster::ring::Wanted;
 use torc_core::cluster::{Cluster, Command};
 use torc_core::model::bucket::{Bucket, Mode, TABLES_BUCKET};
+use torc_dynamodb::SavedTable;
 
 use crate::error::{Error, Result};
 use crate::format::manifest::{Binary, Manifest, RANGES};
@@ -31,6 +32,9 @@ pub struct RestorePlan {
     pub bytes_per_second: u64,
     pub(super) buckets: Vec<NewBucket>,
     pub(super) tables: Option<NewTables>,
+    /// Set if DynamoDB's API has asked for the restore: what its one table is to become.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub new_table: Option<SavedTable>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use torc_core::model::bucket::TABLES_BUCKET_ID;
-use torc_dynamodb::{Response, Restore, RestoreStep, Schemas};
+use torc_dynamodb::{Conversion, Response, Restore, RestoreStep, Schemas};
 use torc_txn::feed::{put_write, writes_in};
 
 use crate::error::{Error, Result};
@@ -35,22 +35,28 @@ pub(super) async fn load(
     let all = || schemas.0.keys().map(|name| (name.clone(), name.clone())).collect();
     // The records of each table and global index begin with two bytes of their own, which select what is loaded.
     let mut prefixes = BTreeSet::new();
+    let mut conversion = None;
     for (former, name) in tables.names.clone().unwrap_or_else(all) {
         let absent = || Error::Refused(format!("the backup has no table '{former}' as of that time"));
         prefixes.extend(schemas.prefixes(&former).ok_or_else(absent)?);
-        let schema = schemas.0[&former].to_vec();
+        let mut schema = schemas.0[&former].to_vec();
+        if let Some(wanted) = &plan.new_table {
+            schema = (conversion.insert(Conversion::new(&schema, wanted).ok_or_else(absent)?)).schema();
+        }
         let replaces = plan.replaces;
         run(worker, number, RestoreStep::Stage { schema, name, replaces }).await?;
     }
     let load = async |stage, batch: Bytes| {
         let mut writes = Vec::new();
         for (name, value) in writes_in(&batch).unwrap_or_default() {
-            if name
-                .first_chunk()
-                .is_some_and(|prefix| prefixes.contains::<[u8; 2]>(prefix))
-            {
-                put_write(&mut writes, &name, value.as_deref());
-            }
+            let is_selected = (name.first_chunk()).is_some_and(|prefix| prefixes.contains::<[u8; 2]>(prefix));
+            let value = match &conversion {
+                _ if !is_selected => continue,
+                Some(conversion) if !conversion.keeps(&name) => continue,
+                Some(conversion) => value.map(|value| conversion.convert(&name, value)),
+                None => value,
+            };
+            put_write(&mut writes, &name, value.as_deref());
         }
         match writes.is_empty() {
             true => Ok(()),

@@ -6,10 +6,11 @@
 use torc_core::base::id::BucketId;
 use torc_core::model::bucket::TABLES_BUCKET_ID;
 use torc_dynamodb::Schemas;
-use torc_txn::feed::{BackupPoint, Call, Copied, Copier, Loader, Record, writes_in};
+use torc_txn::feed::{Call, Copied, Copier};
 
 use crate::error::{Error, Result};
 use crate::format::manifest::SavedGroup;
+use crate::save::definitions;
 use crate::save::destination::Destination;
 use crate::task::backup_points;
 use crate::task::record_files::RecordWriter;
@@ -36,6 +37,10 @@ async fn copy(to: &Destination<'_>, bucket: BucketId, feed_ms: u64, base: Option
     let mut saved = base.cloned().unwrap_or_default();
     // In the bucket that holds DynamoDB's tables, follow which tables exist, since the manifest lists their names.
     let mut schemas = Schemas(saved.tables.drain(..).map(|name| (name, Default::default())).collect());
+    let mut tables = None;
+    if bucket == TABLES_BUCKET_ID {
+        tables = Some(definitions::of(to, &saved).await?);
+    }
     loop {
         let replies;
         // The request for the backup point goes through `backup_points::take`, which also dates it by this node's
@@ -53,8 +58,9 @@ async fn copy(to: &Destination<'_>, bucket: BucketId, feed_ms: u64, base: Option
             Copied::Page(records) => {
                 for (name, value) in &records {
                     pages.push(name, Some(value)).await?;
-                    if bucket == TABLES_BUCKET_ID {
+                    if let Some(tables) = &mut tables {
                         schemas.on_write(name, Some(value));
+                        tables.on_write(name, Some(value));
                     }
                 }
                 to.worker.count(records.len(), replies.0.len()).await;
@@ -63,8 +69,10 @@ async fn copy(to: &Destination<'_>, bucket: BucketId, feed_ms: u64, base: Option
                 for record in &records {
                     let (name, value) = record.stored();
                     feed.push(&name, Some(&value)).await?;
-                    if bucket == TABLES_BUCKET_ID {
-                        follow(&mut schemas, record)?;
+                    let Some(tables) = &mut tables else { continue };
+                    for (name, value) in definitions::writes_of(record)? {
+                        schemas.on_write(&name, value.as_deref());
+                        tables.on_write(&name, value.as_deref());
                     }
                 }
                 to.worker.count(records.len(), replies.0.len()).await;
@@ -78,14 +86,6 @@ async fn copy(to: &Destination<'_>, bucket: BucketId, feed_ms: u64, base: Option
     saved.feed.extend(feed.finish().await?);
     saved.first = base.map_or(&saved.last, |base| &base.first).clone();
     saved.tables = schemas.0.into_keys().collect();
+    saved.definitions = tables;
     Ok(saved)
-}
-
-/// Applies the writes in one record of the feed to the tables' schemas.
-fn follow(schemas: &mut Schemas, record: &Record) -> Result<()> {
-    let mut loader = Loader::new(BackupPoint::default(), None);
-    loader.push_feed(record).map_err(refused)?;
-    let writes = loader.take().and_then(|(_, writes)| writes_in(&writes));
-    (writes.iter().flatten()).for_each(|(name, value)| schemas.on_write(name, value.as_deref()));
-    Ok(())
 }

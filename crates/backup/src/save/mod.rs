@@ -5,6 +5,7 @@
 mod available;
 mod base;
 mod consistent;
+mod definitions;
 mod destination;
 mod plan;
 mod tasks;

@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 use torc_core::cluster::Cluster;
 use torc_core::cluster::backups::Task;
 use torc_core::model::bucket::Mode;
+use torc_dynamodb::BackupName;
 
 use crate::format::manifest::RANGES;
 
@@ -22,6 +23,9 @@ pub struct BackupPlan {
     /// How long consistent buckets are to keep their change feed, the log of writes that the next backup saves.
     pub feed_ms: u64,
     pub bytes_per_second: u64,
+    /// Set if DynamoDB's CreateBackup has asked for the backup.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub name: Option<BackupName>,
     /// The ids of the consistent buckets; `available` has those of the others.
     pub consistent: Vec<u32>,
     pub available: Vec<u32>,

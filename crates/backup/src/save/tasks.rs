@@ -171,6 +171,7 @@ impl BackupPlan {
             partial: Vec::new(),
             databases: databases.collect(),
             events: catalog.events(),
+            name: self.name.clone(),
         };
         for &id in self.consistent.iter().chain(&self.available) {
             // A bucket that was dropped during the backup does not count as missing.

@@ -28,6 +28,7 @@ pub(super) fn of_other_regions(request: &Json<'_>, region: &str) -> Result<Vec<S
     for (name, json) in request.as_object().unwrap_or_default() {
         match (&**name, json) {
             ("TableName" | "TableArn" | "ResourceArn" | "StreamArn", Json::Text(text)) => check(text)?,
+            ("BackupArn" | "SourceTableArn", Json::Text(text)) => check(text)?,
             ("ShardIterator", Json::Text(text)) => check(text.split('|').next().unwrap_or_default())?,
             ("RequestItems", Json::Object(tables)) => tables.iter().try_for_each(|(table, _)| check(table))?,
             ("TransactItems", Json::List(items)) => {

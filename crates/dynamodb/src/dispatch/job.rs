@@ -8,7 +8,7 @@ use crate::command::{Command, Mode, commands};
 use crate::dispatch::language::DynamoDb;
 use crate::mutants::{Mutant, active};
 use crate::protocol::caller::{Attempt, Need, TableNames};
-use crate::tables::{self, Inventory, Restore};
+use crate::tables::{self, Describe, Inventory, Restore, SavedTable};
 
 // Large variants are boxed, since a request is moved several times on its way. A box is encoded as its content.
 commands! {
@@ -142,6 +142,14 @@ pub fn inventory(visible: Option<&[TableNames]>) -> Call {
     let visible = visible.map(Vec::from);
     let request = tables::Request::Inventory(Inventory { visible });
     Call::new(Request::Tables(Box::new(request)), None)
+}
+
+impl SavedTable {
+    /// The job that reads the table of this name as it is now. Release 0.5.0 can't run it.
+    pub fn job(name: &str) -> Job {
+        let request = tables::Request::Describe(Describe::of_saved(name));
+        Call::new(Request::Tables(Box::new(request)), None).job
+    }
 }
 
 impl Restore {

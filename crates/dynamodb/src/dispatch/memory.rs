@@ -1,4 +1,5 @@
-//! Serves requests from JSON to response on a bucket in memory, for tests, fuzzing and the checks of an import.
+//! Serves requests from JSON to response on a bucket in memory, for tests, fuzzing and the checks of an import. The
+//! bucket has no backups.
 
 use torc_txn::{Ending, Languages, Memory};
 
@@ -28,10 +29,13 @@ impl InMemory {
         let call = match operation.plan(body, caller)? {
             RequestPlan::Answer(response) => return Ok(response),
             RequestPlan::Call(call) => call,
+            RequestPlan::Backups(call) => return Ok(call.request.without_backups().into()),
         };
-        match self.0.call(&call.job).ending {
-            Ending::Answered(replies) => Ok(operation.respond(&replies)),
+        let response = match self.0.call(&call.job).ending {
+            Ending::Answered(replies) => operation.respond(&replies),
             other => panic!("a request ends with a reply, not with {other:?}"),
-        }
+        };
+        let rest = operation.rest(&response, caller.is_lenient);
+        Ok(rest.map_or(response, |call| call.request.without_backups().into()))
     }
 }

@@ -9,6 +9,7 @@ use crate::protocol::caller::Caller;
 use crate::protocol::error::{Error, Result};
 use crate::protocol::json::{Json, Parsed};
 use crate::protocol::reply::Reply;
+use crate::tables::backups::{self, BackupCall, BackupRequest, ContinuousBackups};
 use crate::validation::{self, messages as validation_messages};
 use crate::value::messages as value_messages;
 use crate::{items, partiql, query_scan, streams, tables};
@@ -25,6 +26,7 @@ enum Compiler {
     Tables(Compile<tables::Request>),
     /// The operation needs no table, so the client's thread answers it.
     Stub(Compile<Reply>),
+    Backups(Compile<BackupRequest>),
     Items(Compile<items::Request>),
     QueryScan(Compile<query_scan::Request>),
     PartiQl(Compile<partiql::Request>),
@@ -35,14 +37,16 @@ enum Compiler {
 enum Compiled {
     Reply(Reply),
     Request(Request),
+    Backups(Box<BackupRequest>),
 }
 
-/// How a valid request is served: with an immediate answer, or by a job that runs at the leader of the bucket that
-/// holds all tables.
+/// How a valid request is served: with an immediate answer, by a job that runs at the leader of the bucket that holds
+/// all tables, or from the cluster's backups.
 #[derive(Clone, Debug)]
 pub enum RequestPlan {
     Answer(Response),
     Call(Call),
+    Backups(Box<BackupCall>),
 }
 
 impl Operation {
@@ -50,6 +54,7 @@ impl Operation {
     pub fn all() -> impl Iterator<Item = Self> {
         listed(tables::OPERATIONS, Compiler::Tables)
             .chain(listed(tables::STUBS, Compiler::Stub))
+            .chain(listed(backups::OPERATIONS, Compiler::Backups))
             .chain(listed(items::OPERATIONS, Compiler::Items))
             .chain(listed(query_scan::OPERATIONS, Compiler::QueryScan))
             .chain(listed(partiql::OPERATIONS, Compiler::PartiQl))
@@ -73,6 +78,11 @@ impl Operation {
         )
     }
 
+    /// True for the operations on tables themselves and on their backups.
+    pub fn is_about_tables(self) -> bool {
+        matches!(self.compiler, Compiler::Tables(_) | Compiler::Backups(_))
+    }
+
     pub fn plan(self, body: &[u8], caller: &Caller<'_>) -> Result<RequestPlan> {
         let Parsed { json, is_cut, values } = Json::parse(body)?;
         validation::check(self.name, &json)?;
@@ -90,6 +100,10 @@ impl Operation {
         Ok(match compiled {
             Compiled::Reply(reply) => RequestPlan::Answer(Response::of_result(&Ok(reply))),
             Compiled::Request(request) => RequestPlan::Call(Call::checking(request, caller.attempt, arns_to_check)),
+            Compiled::Backups(request) => RequestPlan::Backups(Box::new(BackupCall {
+                request: *request,
+                attempt: caller.attempt,
+            })),
         })
     }
 
@@ -117,12 +131,20 @@ impl Operation {
         }
         response
     }
+
+    /// The call whose answer replaces the response to this operation's job, if the operation has such a second half.
+    pub fn rest(self, response: &Response, is_lenient: bool) -> Option<Box<BackupCall>> {
+        let body = (response.status == 200).then_some(&response.body)?;
+        let request = BackupRequest::Continuous(ContinuousBackups::of(self.name, body, is_lenient)?);
+        Some(Box::new(BackupCall { request, attempt: None }))
+    }
 }
 
 impl Compiler {
     fn compile(self, json: &Json<'_>, caller: &Caller<'_>) -> Result<Compiled> {
         let request = match self {
             Self::Stub(answer) => return answer(json, caller).map(Compiled::Reply),
+            Self::Backups(compile) => return compile(json, caller).map(Box::new).map(Compiled::Backups),
             Self::Tables(compile) => Request::Tables(Box::new(compile(json, caller)?)),
             Self::Items(compile) => Request::Items(compile(json, caller)?),
             Self::QueryScan(compile) => Request::QueryScan(Box::new(compile(json, caller)?)),
@@ -161,12 +183,12 @@ mod tests {
         let error = |target| Operation::of_target(target).unwrap_err();
         for (target, advice) in [
             (
-                "DynamoDB_20120810.CreateBackup",
-                "Torc does not serve CreateBackup. Use `torc backup`",
+                "DynamoDB_20120810.DeleteBackup",
+                "Torc does not serve DeleteBackup. Backups are deleted",
             ),
             (
                 "DynamoDB_20120810.ImportTable",
-                "Torc does not serve ImportTable. Use `torc restore`",
+                "Torc does not serve ImportTable. Use `torc import`",
             ),
         ] {
             assert_eq!(error(target).kind, ErrorKind::UnknownOperation);

@@ -4,9 +4,11 @@ use bytes::Bytes;
 use torc_txn::Replies;
 use torc_txn::codec::Reader;
 
+use crate::protocol::caller::TableNames;
 use crate::protocol::error::{Error, Result};
 use crate::protocol::job_errors::unreadable_reply;
-use crate::protocol::reply::{ITEM_FOLLOWS, Reply};
+use crate::protocol::reply::{BackupReply, ITEM_FOLLOWS, Reply};
+use crate::validation::arn;
 use crate::value::{StoredItem, write_item};
 
 /// The reply to a request, or the body of its error, with the HTTP status.
@@ -47,6 +49,20 @@ impl Response {
         Self::of(&Replies(EncodedReply::from(result).0))
     }
 
+    /// Removes the source from the `RestoreSummary` in a table's description, unless that source is visible too.
+    pub fn hide_restore_source(&mut self, visible: &[TableNames]) -> Option<()> {
+        memchr::memmem::find(&self.body, b"\"RestoreSummary\"")?;
+        let mut body: serde_json::Value = serde_json::from_slice(&self.body).ok()?;
+        let description = body.as_object_mut()?.values_mut().next()?;
+        let summary = description.get_mut("RestoreSummary")?.as_object_mut()?;
+        let source = arn::table_of(summary.get("SourceTableArn")?.as_str()?).ok()?;
+        if !TableNames::include(Some(visible), source) {
+            summary.retain(|member, _| !member.starts_with("Source"));
+            self.body = body.to_string().into_bytes();
+        }
+        Some(())
+    }
+
     fn read(outcome: &Bytes) -> Option<Self> {
         let mut from = Reader::new(outcome);
         let status = from.number().filter(|status| (200..600).contains(status))? as u16;
@@ -64,6 +80,12 @@ impl Response {
 impl From<Error> for Response {
     fn from(error: Error) -> Self {
         Self::of_result(&Err(error))
+    }
+}
+
+impl From<Result<BackupReply>> for Response {
+    fn from(result: Result<BackupReply>) -> Self {
+        Self::of_result(&result.map(|reply| reply.0))
     }
 }
 

@@ -5,13 +5,11 @@ use crate::validation::messages;
 
 #[rustfmt::skip]
 const REFUSED: &[(&[&str], &str)] = &[
+    (&["DeleteBackup"], "Backups are deleted only by the nodes, after `backup.keep_days`"),
+    (&["ExportTableToPointInTime", "DescribeExport"], "Use `torc export`, which writes a table to a file"),
     (
-        &["CreateBackup", "DeleteBackup", "DescribeBackup", "ExportTableToPointInTime", "DescribeExport"],
-        "Use `torc backup`, or `torc export`, which writes a table to a file",
-    ),
-    (
-        &["RestoreTableFromBackup", "RestoreTableToPointInTime", "ImportTable", "DescribeImport"],
-        "Use `torc restore`, or `torc import`, which reads what `torc export` or an export to S3 has written",
+        &["ImportTable", "DescribeImport"],
+        "Use `torc import`, which reads what `torc export` or an export to S3 has written",
     ),
     (
         &["StartBulkPutItems", "DescribeBulkOperation", "CancelBulkOperation"],

@@ -176,6 +176,6 @@ fn job_of(sample: &Sample) -> Option<Job> {
     let operation = Operation::of_target(&samples::target(&sample.operation)).ok()?;
     match operation.plan(sample.body.to_string().as_bytes(), &CALLER).ok()? {
         RequestPlan::Call(call) => Some(call.job),
-        RequestPlan::Answer(_) => None,
+        RequestPlan::Answer(_) | RequestPlan::Backups(_) => None,
     }
 }

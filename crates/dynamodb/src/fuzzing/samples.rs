@@ -18,6 +18,7 @@ pub(super) const CALLER: Caller<'static> = Caller {
     host: "localhost",
     attempt: None,
     is_lenient: true,
+    has_backups: false,
     visible: None,
 };
 

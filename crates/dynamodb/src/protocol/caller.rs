@@ -13,9 +13,11 @@ pub struct Caller<'a> {
     /// The request's `Host`.
     pub host: &'a str,
     pub attempt: Option<Attempt>,
-    /// If true (the setting `dynamodb.lenient`), settings for backups, encryption and resource policies are stored and
-    /// shown, though they have no effect. Otherwise they are refused.
+    /// If true (the setting `dynamodb.lenient`), settings that have no effect, such as encryption and resource
+    /// policies, are stored and shown. Otherwise they are refused.
     pub is_lenient: bool,
+    /// The node has a target for backups.
+    pub has_backups: bool,
     /// The tables that listings show; `None` for all.
     pub visible: Option<&'a [TableNames]>,
 }

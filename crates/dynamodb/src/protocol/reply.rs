@@ -17,6 +17,10 @@ pub(crate) const ITEM_FOLLOWS: u8 = 1;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Reply(Vec<u8>);
 
+/// The reply to a request about backups, which no job makes. It converts into a [`Response`](crate::Response).
+#[derive(Clone, Debug)]
+pub struct BackupReply(pub(crate) Reply);
+
 /// A value that can be written as a member of a reply.
 pub(crate) trait Member {
     fn write(&self, out: &mut Vec<u8>);

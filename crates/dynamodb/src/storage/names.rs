@@ -46,7 +46,7 @@ pub(crate) const BACKFILL_QUEUE: u8 = b'P';
 /// The space of a global index that queues the entries which clients' writes have yet to change in other groups.
 pub(crate) const WRITE_QUEUE: u8 = b'Q';
 /// The space of a table's tags, and of the settings that are only stored and shown.
-const SETTINGS: u8 = b'M';
+pub(crate) const SETTINGS: u8 = b'M';
 /// The system space of expiry records, which say when items expire.
 pub(crate) const EXPIRIES: u8 = b'D';
 /// The system space of the allocator of table numbers, which also holds the bucket's salt.

@@ -221,10 +221,15 @@ pub(crate) struct LatestStream {
 impl LatestStream {
     /// The members that describe the stream in a `TableDescription`.
     pub(crate) fn describe(&self, table_arn: &str) -> Reply {
-        let enabled = (Reply::new().with("StreamEnabled", true)).with("StreamViewType", self.view.name());
         Reply::new()
-            .with_some("StreamSpecification", self.topic.map(|_| enabled))
+            .with_some("StreamSpecification", self.specification())
             .with("LatestStreamLabel", &self.label)
             .with("LatestStreamArn", format!("{table_arn}/stream/{}", self.label))
+    }
+
+    /// The `StreamSpecification`, while the stream is enabled.
+    pub(crate) fn specification(&self) -> Option<Reply> {
+        let enabled = (Reply::new().with("StreamEnabled", true)).with("StreamViewType", self.view.name());
+        self.topic.map(|_| enabled)
     }
 }

@@ -53,11 +53,7 @@ pub(super) fn compile(request: &Json<'_>, caller: &Caller<'_>) -> Result<Create>
     let table = table_name(request)?;
     let billing = Billing::of(request).unwrap_or_default();
     let throughput = RequestedThroughput::of(request);
-    match (billing, throughput.provisioned) {
-        (Billing::OnDemand, Some(_)) => return Err(messages::provisioned_on_demand()),
-        (Billing::Provisioned, None) => return Err(messages::not_provisioned()),
-        _ => throughput.check_bounds()?,
-    }
+    throughput.check_for_table(billing)?;
     let definitions = Definitions::of(request);
     definitions.check_enough_for(request)?;
     let keys = definitions.keys(request, 1)?;
@@ -135,11 +131,7 @@ fn global_indexes(
     let mut indexes = Vec::new();
     for index in listed(request, "GlobalSecondaryIndexes")? {
         let index = NewIndex::global(index, definitions)?;
-        match (billing, index.throughput.provisioned) {
-            (Billing::OnDemand, Some(_)) => return Err(messages::index_provisioned_on_demand(&index.name)),
-            (Billing::Provisioned, None) => return Err(messages::index_not_provisioned(&index.name)),
-            _ => index.throughput.check_bounds()?,
-        }
+        index.throughput.check_for_index(billing, &index.name)?;
         indexes.push(named_once(index, names)?);
         if indexes.len() > GLOBAL_INDEXES_MAX {
             return Err(messages::too_many_global_indexes());
@@ -257,7 +249,7 @@ impl CreateTable {
 }
 
 /// A random UUID, version 4.
-fn uuid(high: u64, low: u64) -> String {
+pub(super) fn uuid(high: u64, low: u64) -> String {
     let high = high & !0xf000 | 0x4000;
     let low = low >> 2 | 1 << 63;
     let mut text = format!("{high:016x}{low:016x}");

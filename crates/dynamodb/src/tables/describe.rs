@@ -7,11 +7,12 @@ use crate::command::{Command, Mode};
 use crate::protocol::caller::{Access, Need};
 use crate::protocol::error::Result;
 use crate::protocol::json::Json;
-use crate::protocol::reply::Reply;
+use crate::protocol::reply::{Plain, Reply};
 use crate::storage::bucket::Bucket;
 use crate::tables::attachments::Attachments;
 use crate::tables::description::Description;
-use crate::tables::recovery::describe_backups;
+use crate::tables::recovery::Recovery;
+use crate::tables::saved::SavedTable;
 use crate::tables::settings::Settings;
 use crate::tables::target::{Resource, is_stream, need, table_name};
 use crate::tables::{messages, policy};
@@ -26,11 +27,19 @@ pub(crate) struct Describe {
 enum Aspect {
     Table,
     TimeToLive,
-    Tags { arn: String },
-    Policy { arn: String },
+    Tags {
+        arn: String,
+    },
+    Policy {
+        arn: String,
+    },
     Backups,
-    Insights { index: Option<String> },
+    Insights {
+        index: Option<String>,
+    },
     Kinesis,
+    /// The table as a [`SavedTable`]. Release 0.5.0 can't read this.
+    Saved,
 }
 
 fn show(request: &Json<'_>, aspect: Aspect) -> Result<Describe> {
@@ -72,9 +81,16 @@ pub(super) fn policy(request: &Json<'_>) -> Result<Describe> {
 }
 
 impl Describe {
+    pub(crate) fn of_saved(table: &str) -> Self {
+        Self {
+            table: table.into(),
+            aspect: Aspect::Saved,
+        }
+    }
+
     pub(super) fn operation(&self) -> &'static str {
         match self.aspect {
-            Aspect::Table => "DescribeTable",
+            Aspect::Table | Aspect::Saved => "DescribeTable",
             Aspect::TimeToLive => "DescribeTimeToLive",
             Aspect::Tags { .. } => "ListTagsOfResource",
             Aspect::Policy { .. } => "GetResourcePolicy",
@@ -137,7 +153,7 @@ impl Command for Describe {
             }
             Aspect::Backups => {
                 let settings = Settings::read(bucket, &*table().await?).await?;
-                describe_backups(settings.recovery, bucket.tx.context().wall_ms)
+                Recovery::reply(settings.recovery, bucket.tx.context().wall_ms)
             }
             Aspect::Insights { index } => {
                 let table = table().await?;
@@ -149,6 +165,14 @@ impl Command for Describe {
             Aspect::Kinesis => {
                 table().await?;
                 named.with("KinesisDataStreamDestinations", Vec::<Reply>::new())
+            }
+            Aspect::Saved => {
+                let Some(table) = bucket.find(&self.table).await? else {
+                    return Ok(Reply::new());
+                };
+                let settings = Settings::read(bucket, &table).await?;
+                let saved = SavedTable::new((*table).clone(), settings, &bucket.counts(&table).await);
+                Reply::new().with("Table", Plain(saved))
             }
         })
     }

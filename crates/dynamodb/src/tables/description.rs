@@ -4,6 +4,7 @@ use crate::protocol::reply::{Plain, Reply, date};
 use crate::storage::bucket::Bucket;
 use crate::storage::counts::{Count, Counts};
 use crate::storage::schema::{Index, Projected, Scope, Table, key_schema};
+use crate::tables::saved::SavedTable;
 use crate::tables::settings::Settings;
 use crate::validation::arn;
 use crate::value::Scalar;
@@ -28,22 +29,35 @@ impl<'a> Description<'a> {
         }
     }
 
+    /// The description of a table that a restore creates.
+    pub(super) fn of_saved(saved: &'a SavedTable) -> Self {
+        Self {
+            table: &saved.schema,
+            settings: &saved.settings,
+            counts: Counts([(None, saved.count)].into()),
+            now_ms: saved.settings.created_ms,
+            changed: None,
+        }
+    }
+
     pub(super) fn whole(&self, status: &str) -> Reply {
         let definition = |(name, scalar): (&str, Scalar)| {
             (Reply::new().with("AttributeName", name)).with("AttributeType", scalar.name())
         };
         let definitions: Vec<Reply> = self.table.key_types().into_iter().map(definition).collect();
-        let indexes = |is_local: bool| {
-            let all = self.table.indexes.iter();
-            let own = all.filter(|index| matches!(index.scope, Scope::Local(_)) == is_local);
-            Some(own.map(|index| self.index(index)).collect::<Vec<_>>()).filter(|own| !own.is_empty())
-        };
+        let restored = self.settings.restored.as_ref().map(|restored| {
+            Reply::new()
+                .with_some("SourceBackupArn", restored.backup_arn.as_ref())
+                .with("SourceTableArn", &restored.table_arn)
+                .with("RestoreDateTime", date(restored.at_ms))
+                .with("RestoreInProgress", status == "CREATING")
+        });
         self.without_schema(status)
             .with("AttributeDefinitions", definitions)
             .with("KeySchema", key_schema(&self.table.keys))
             .with("CreationDateTime", date(self.settings.created_ms))
-            .with_some("LocalSecondaryIndexes", indexes(true))
-            .with_some("GlobalSecondaryIndexes", indexes(false))
+            .and(&indexes(self.table, |index| self.index(index)))
+            .with_some("RestoreSummary", restored)
     }
 
     pub(super) fn without_schema(&self, status: &str) -> Reply {
@@ -59,10 +73,6 @@ impl<'a> Description<'a> {
             let summary = Reply::new().with("TableClass", class);
             summary.with_some("LastUpdateDateTime", settings.class_changed_ms.map(date))
         });
-        let encryption = settings.encryption_key.as_ref().map(|key| {
-            let enabled = Reply::new().with("Status", "ENABLED").with("SSEType", "KMS");
-            enabled.with("KMSMasterKeyArn", key)
-        });
         Reply::new()
             .with("TableName", &self.table.name)
             .with("TableArn", self.arn())
@@ -75,23 +85,14 @@ impl<'a> Description<'a> {
             .with_some("BillingModeSummary", billing("BillingMode"))
             .with_some("TableThroughputModeSummary", billing("TableThroughputMode"))
             .with_some("TableClassSummary", class)
-            .with_some("SSEDescription", encryption)
+            .with_some("SSEDescription", encryption(settings))
             .and(&(self.table.stream.as_ref()).map_or_else(Reply::new, |stream| stream.describe(&self.arn())))
     }
 
     fn index(&self, index: &Index) -> Reply {
-        let (kind, included) = match &index.projected {
-            Projected::All => ("ALL", None),
-            Projected::KeysOnly => ("KEYS_ONLY", None),
-            Projected::Include(names) => ("INCLUDE", Some(Plain(names))),
-        };
-        let projection = Reply::new().with("ProjectionType", kind);
         let count = self.count(Some(index.scope));
-        let common = Reply::new()
-            .with("IndexName", &index.name)
+        let common = definition(index)
             .with("IndexArn", format!("{}/index/{}", self.arn(), index.name))
-            .with("KeySchema", key_schema(&index.keys))
-            .with("Projection", projection.with_some("NonKeyAttributes", included))
             .with("ItemCount", count.items)
             .with("IndexSizeBytes", count.bytes);
         let Some(throughput) = self.settings.index_throughputs.get(&index.name) else {
@@ -116,4 +117,35 @@ impl<'a> Description<'a> {
     fn count(&self, scope: Option<Scope>) -> Count {
         self.counts.0.get(&scope).copied().unwrap_or_default()
     }
+}
+
+/// The members that list a table's local and global indexes.
+pub(super) fn indexes(table: &Table, describe: impl Fn(&Index) -> Reply) -> Reply {
+    let list = |is_local: bool| {
+        let own = (table.indexes.iter()).filter(|index| matches!(index.scope, Scope::Local(_)) == is_local);
+        Some(Vec::from_iter(own.map(&describe))).filter(|own| !own.is_empty())
+    };
+    Reply::new()
+        .with_some("LocalSecondaryIndexes", list(true))
+        .with_some("GlobalSecondaryIndexes", list(false))
+}
+
+/// An index's name, keys and projection.
+pub(super) fn definition(index: &Index) -> Reply {
+    let (kind, included) = match &index.projected {
+        Projected::All => ("ALL", None),
+        Projected::KeysOnly => ("KEYS_ONLY", None),
+        Projected::Include(names) => ("INCLUDE", Some(Plain(names))),
+    };
+    let projection = Reply::new().with("ProjectionType", kind);
+    Reply::new()
+        .with("IndexName", &index.name)
+        .with("KeySchema", key_schema(&index.keys))
+        .with("Projection", projection.with_some("NonKeyAttributes", included))
+}
+
+/// The `SSEDescription`, if encryption was asked for.
+pub(super) fn encryption(settings: &Settings) -> Option<Reply> {
+    let enabled = Reply::new().with("Status", "ENABLED").with("SSEType", "KMS");
+    Some(enabled.with("KMSMasterKeyArn", settings.encryption_key.as_ref()?))
 }

@@ -75,7 +75,7 @@ fixed! {
     restore_is_over: Error::validation = "A later restore has begun";
     encryption_refused: Error::validation = "Torc does not encrypt tables; encrypt the nodes' disks and leave \
         SSESpecification out, or set dynamodb.lenient to have it stored without effect";
-    recovery_refused: Error::validation = "Torc has no such setting; use `torc backup` and `torc restore --until`, or \
+    recovery_refused: Error::validation = "The cluster has no target for backups; set `backup.to` at every node, or \
         set dynamodb.lenient to have the setting stored without effect";
     policy_refused: Error::validation = POLICIES_REFUSED;
     policy_operation_refused: unknown_operation = POLICIES_REFUSED;

@@ -2,6 +2,7 @@
 //! backfill, is left to a background task (`sweep::tasks`).
 
 mod attachments;
+pub(crate) mod backups;
 mod create;
 mod definition;
 mod delete;
@@ -13,6 +14,7 @@ mod numbers;
 mod policy;
 mod recovery;
 mod restore;
+mod saved;
 mod settings;
 mod stubs;
 mod tags;
@@ -24,8 +26,10 @@ mod update_backups;
 mod update_policy;
 mod update_tags;
 
+pub(crate) use describe::Describe;
 pub(crate) use list::Inventory;
 pub use restore::{Restore, RestoreStep, Schemas};
+pub use saved::{SavedTable, SavedTables};
 pub(crate) use settings::region_of;
 
 use crate::command::{Compile, commands};
@@ -79,7 +83,6 @@ pub(crate) const OPERATIONS: &[(&str, Compile<Request>)] = &[
 pub(crate) const STUBS: &[(&str, Compile<Reply>)] = &[
     ("DescribeEndpoints", |_, caller| Ok(stubs::endpoints(caller))),
     ("DescribeLimits", |_, _| Ok(stubs::limits())),
-    ("ListBackups", |_, _| Ok(stubs::empty("BackupSummaries"))),
     ("ListBulkOperations", |_, _| {
         Ok(stubs::empty("BulkOperationsSummaryList"))
     }),

@@ -8,7 +8,7 @@ use crate::protocol::error::Result;
 use crate::protocol::reply::Reply;
 use crate::tables::messages;
 
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(super) struct Policy {
     pub text: String,
     pub revision: u64,

@@ -265,6 +265,13 @@ async fn install(bucket: &Bucket) -> Result<()> {
             let region = Settings::read(bucket, &table).await?.region;
             streams::enable(bucket, &mut table, stream.view, &region).await?;
         }
+        // The table's past under this name is not that of the restored items.
+        if let Ok(mut settings) = Settings::read(bucket, &table).await
+            && let Some(recovery) = &mut settings.recovery
+        {
+            recovery.since_ms = bucket.tx.context().wall_ms;
+            settings.write(bucket, &table)?;
+        }
         bucket.put_schema(&table);
     }
     Ok(())

@@ -23,7 +23,7 @@ use crate::validation::arn;
 pub(super) const RECORD_BYTES_MAX: usize = 256 << 10;
 
 /// A table's settings. They are stored as JSON, so that later releases can add fields.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Settings {
     /// The region of the request that created the table.
@@ -43,9 +43,29 @@ pub(super) struct Settings {
     pub encryption_key: Option<String>,
     pub recovery: Option<Recovery>,
     pub policy: Option<Policy>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub restored: Option<Restored>,
+}
+
+/// Where a table comes from that DynamoDB's API has restored.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(super) struct Restored {
+    pub table_arn: String,
+    pub backup_arn: Option<String>,
+    /// The moment whose items the table got.
+    pub at_ms: u64,
 }
 
 impl Settings {
+    /// The settings without tags and policy, which may be long.
+    pub(super) fn without_attachments(self) -> Self {
+        Self {
+            tags: Tags::default(),
+            policy: None,
+            ..self
+        }
+    }
+
     pub(super) async fn read(bucket: &Bucket, table: &Table) -> Result<Self> {
         let record = bucket.tx.get(&names::settings(table.number)).await;
         serde_json::from_slice(&record.ok_or_else(damaged)?).map_err(|_| damaged())
@@ -94,6 +114,16 @@ impl Options {
             class: request.text("TableClass").map(String::from),
             is_protected: request.bool("DeletionProtectionEnabled"),
             encryption: encryption.map(|asked| Encryption::of(asked, caller)).transpose()?,
+        })
+    }
+
+    /// Reads the request of a restore.
+    pub(super) fn of_overrides(request: &Json<'_>, caller: &Caller<'_>) -> Result<Self> {
+        refuse_missing_features(request)?;
+        let encryption = request.get("SSESpecificationOverride");
+        Ok(Self {
+            encryption: encryption.map(|asked| Encryption::of(asked, caller)).transpose()?,
+            ..Self::default()
         })
     }
 
@@ -152,7 +182,8 @@ fn refuse_missing_features(request: &Json<'_>) -> Result<()> {
     if let Some(member) = of_replicas.into_iter().find(is_asked_for) {
         return Err(messages::replicas_refused(member));
     }
-    if let Some(member) = ["VectorIndexes", "VectorIndexUpdates"].into_iter().find(is_asked_for) {
+    let of_vectors = ["VectorIndexes", "VectorIndexUpdates", "VectorIndexOverride"];
+    if let Some(member) = of_vectors.into_iter().find(is_asked_for) {
         return Err(messages::vectors_refused(member));
     }
     Ok(())

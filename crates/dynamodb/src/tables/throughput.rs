@@ -25,10 +25,14 @@ pub(super) enum Billing {
 
 impl Billing {
     pub(super) fn of(request: &Json<'_>) -> Option<Self> {
-        Some(match request.text("BillingMode")? {
+        request.text("BillingMode").map(Self::named)
+    }
+
+    pub(super) fn named(name: &str) -> Self {
+        match name {
             "PAY_PER_REQUEST" => Self::OnDemand,
             _ => Self::Provisioned,
-        })
+        }
     }
 
     pub(super) fn name(self) -> &'static str {
@@ -49,12 +53,52 @@ pub(super) struct RequestedThroughput {
 
 impl RequestedThroughput {
     pub(super) fn of(request: &Json<'_>) -> Self {
+        Self::of_members(request, "ProvisionedThroughput", "OnDemandThroughput")
+    }
+
+    /// Reads the request of a restore.
+    pub(super) fn of_overrides(request: &Json<'_>) -> Self {
+        Self::of_members(request, "ProvisionedThroughputOverride", "OnDemandThroughputOverride")
+    }
+
+    fn of_members(request: &Json<'_>, provisioned: &str, on_demand: &str) -> Self {
         let pair = |member: &str, names: [&str; 2]| names.map(|name| request.get(member)?.integer(name));
-        let [read, write] = pair("ProvisionedThroughput", ["ReadCapacityUnits", "WriteCapacityUnits"]);
+        let [read, write] = pair(provisioned, ["ReadCapacityUnits", "WriteCapacityUnits"]);
         Self {
             provisioned: read.zip(write).map(Into::into),
-            maximum: pair("OnDemandThroughput", ["MaxReadRequestUnits", "MaxWriteRequestUnits"]),
+            maximum: pair(on_demand, ["MaxReadRequestUnits", "MaxWriteRequestUnits"]),
             warm: pair("WarmThroughput", ["ReadUnitsPerSecond", "WriteUnitsPerSecond"]),
+        }
+    }
+
+    /// Fills in what a restore does not ask for from the source's throughput, as far as that suits the billing mode.
+    pub(super) fn or_kept(mut self, source: &Throughput, billing: Billing) -> Self {
+        match billing {
+            Billing::Provisioned => self.provisioned = self.provisioned.or(source.provisioned),
+            Billing::OnDemand => {
+                for (asked, kept) in self.maximum.iter_mut().zip(source.maximum) {
+                    *asked = asked.or(kept).filter(|units| *units != UNLIMITED);
+                }
+            }
+        }
+        self
+    }
+
+    /// Checks the throughput of a new table.
+    pub(super) fn check_for_table(&self, billing: Billing) -> Result<()> {
+        match (billing, self.provisioned) {
+            (Billing::OnDemand, Some(_)) => Err(messages::provisioned_on_demand()),
+            (Billing::Provisioned, None) => Err(messages::not_provisioned()),
+            _ => self.check_bounds(),
+        }
+    }
+
+    /// Checks the throughput of a new table's global index.
+    pub(super) fn check_for_index(&self, billing: Billing, index: &str) -> Result<()> {
+        match (billing, self.provisioned) {
+            (Billing::OnDemand, Some(_)) => Err(messages::index_provisioned_on_demand(index)),
+            (Billing::Provisioned, None) => Err(messages::index_not_provisioned(index)),
+            _ => self.check_bounds(),
         }
     }
 
@@ -67,7 +111,7 @@ impl RequestedThroughput {
     }
 }
 
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Throughput {
     /// The provisioned units; `None` with on-demand billing.
@@ -159,23 +203,33 @@ impl Throughput {
     /// The members that show the throughput in a description. Terraform waits until the warm throughput's status is
     /// `ACTIVE`.
     pub(super) fn describe(&self, warm_status: &str, now_ms: u64) -> Reply {
-        let [read, write] = self.provisioned.unwrap_or_default();
-        let provisioned = Reply::new()
+        let changes = Reply::new()
             .with_some("LastIncreaseDateTime", self.increased_ms.map(date))
             .with_some("LastDecreaseDateTime", self.decreased_ms.map(date))
-            .with("NumberOfDecreasesToday", self.decreases_today(now_ms))
+            .with("NumberOfDecreasesToday", self.decreases_today(now_ms));
+        let warm = Reply::new()
+            .with("ReadUnitsPerSecond", Plain(self.warm[0]))
+            .with("WriteUnitsPerSecond", Plain(self.warm[1]))
+            .with("Status", warm_status);
+        self.units_after(changes).with("WarmThroughput", warm)
+    }
+
+    /// The members that show the throughput in a backup's description.
+    pub(super) fn units(&self) -> Reply {
+        self.units_after(Reply::new())
+    }
+
+    /// `changes` are the first members of `ProvisionedThroughput`.
+    fn units_after(&self, changes: Reply) -> Reply {
+        let [read, write] = self.provisioned.unwrap_or_default();
+        let provisioned = changes
             .with("ReadCapacityUnits", Plain(read))
             .with("WriteCapacityUnits", Plain(write));
         let maximum = Reply::new()
             .with_some("MaxReadRequestUnits", self.maximum[0].map(Plain))
             .with_some("MaxWriteRequestUnits", self.maximum[1].map(Plain));
-        let warm = Reply::new()
-            .with("ReadUnitsPerSecond", Plain(self.warm[0]))
-            .with("WriteUnitsPerSecond", Plain(self.warm[1]))
-            .with("Status", warm_status);
         Reply::new()
             .with("ProvisionedThroughput", provisioned)
             .with_some("OnDemandThroughput", (self.maximum != [None, None]).then_some(maximum))
-            .with("WarmThroughput", warm)
     }
 }

@@ -1,5 +1,5 @@
-//! UpdateContinuousBackups. It has no effect, so point-in-time recovery may be enabled only with the setting
-//! `dynamodb.lenient`.
+//! UpdateContinuousBackups. Point-in-time recovery may be enabled only in a cluster that has backups, or with the
+//! setting `dynamodb.lenient`.
 
 use serde::{Deserialize, Serialize};
 
@@ -10,7 +10,7 @@ use crate::protocol::json::Json;
 use crate::protocol::reply::Reply;
 use crate::storage::bucket::Bucket;
 use crate::tables::messages;
-use crate::tables::recovery::{Recovery, describe_backups};
+use crate::tables::recovery::Recovery;
 use crate::tables::settings::Settings;
 use crate::tables::target::{need, table_name};
 
@@ -33,7 +33,7 @@ pub(super) fn compile(request: &Json<'_>, caller: &Caller<'_>) -> Result<UpdateB
     if !update.is_enabled && update.days.is_some() {
         return Err(messages::period_without_recovery());
     }
-    if update.is_enabled && !caller.is_lenient {
+    if update.is_enabled && !caller.has_backups && !caller.is_lenient {
         return Err(messages::recovery_refused());
     }
     Ok(update)
@@ -59,6 +59,6 @@ impl Command for UpdateBackups {
             days: self.days.or(old.map(|old| old.days)).unwrap_or(RECOVERY_DAYS),
         });
         settings.write(bucket, &table)?;
-        Ok(describe_backups(settings.recovery, now_ms))
+        Ok(Recovery::reply(settings.recovery, now_ms))
     }
 }

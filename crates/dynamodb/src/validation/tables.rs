@@ -42,6 +42,10 @@ pub(super) const INPUTS: &[Input] = &[
     input("GetResourcePolicy", Plain, &[RESOURCE]),
     input("PutResourcePolicy", Plain, PUT_RESOURCE_POLICY),
     input("DeleteResourcePolicy", Plain, &[RESOURCE, REVISION]),
+    input("CreateBackup", Table, &[TABLE, required("BackupName", Name)]),
+    input("DescribeBackup", Plain, &[BACKUP]),
+    input("RestoreTableFromBackup", Plain, RESTORE_TABLE_FROM_BACKUP),
+    input("RestoreTableToPointInTime", Plain, RESTORE_TABLE_TO_POINT_IN_TIME),
     input("ListBackups", Plain, LIST_BACKUPS),
     input("ListBulkOperations", Plain, LIST_BULK_OPERATIONS),
     input("ListContributorInsights", Plain, LIST_CONTRIBUTOR_INSIGHTS),
@@ -83,7 +87,8 @@ const RATES: &[Member] = &[
     optional("WriteUnitsPerSecond", Long(ANY)),
 ];
 const WARM: Member = optional("WarmThroughput", Structure("WarmThroughput", RATES));
-const BILLING: Member = optional("BillingMode", Choice(&["PROVISIONED", "PAY_PER_REQUEST"]));
+const BILLING_MODE: Shape = Choice(&["PROVISIONED", "PAY_PER_REQUEST"]);
+const BILLING: Member = optional("BillingMode", BILLING_MODE);
 const CLASS: Member = optional("TableClass", Choice(&["STANDARD", "STANDARD_INFREQUENT_ACCESS"]));
 const PROTECTION: Member = optional("DeletionProtectionEnabled", Bool);
 
@@ -199,6 +204,45 @@ const PUT_RESOURCE_POLICY: &[Member] = &[
     optional("ConfirmRemoveSelfResourceAccess", Bool),
 ];
 
+const BACKUP_ARN: Shape = Text(Bounds(37, 1_024));
+const BACKUP: Member = required("BackupArn", BACKUP_ARN);
+const TARGET: Member = required("TargetTableName", Name);
+const NEW_BILLING: Member = optional("BillingModeOverride", BILLING_MODE);
+const NEW_GLOBAL_INDEXES: Member = optional(
+    "GlobalSecondaryIndexOverride",
+    List(&Structure("GlobalSecondaryIndex", GLOBAL_INDEX), ANY),
+);
+const NEW_LOCAL_INDEXES: Member = optional("LocalSecondaryIndexOverride", List(&LOCAL_INDEX, ANY));
+const NEW_PROVISIONED: Member = optional("ProvisionedThroughputOverride", PROVISIONED.shape);
+const NEW_ON_DEMAND: Member = optional("OnDemandThroughputOverride", ON_DEMAND.shape);
+const NEW_ENCRYPTION: Member = optional("SSESpecificationOverride", ENCRYPTION.shape);
+const NEW_VECTORS: Member = optional("VectorIndexOverride", List(&Structure("VectorIndex", &[]), ANY));
+const RESTORE_TABLE_FROM_BACKUP: &[Member] = &[
+    TARGET,
+    BACKUP,
+    NEW_BILLING,
+    NEW_GLOBAL_INDEXES,
+    NEW_LOCAL_INDEXES,
+    NEW_PROVISIONED,
+    NEW_ON_DEMAND,
+    NEW_ENCRYPTION,
+    NEW_VECTORS,
+];
+const RESTORE_TABLE_TO_POINT_IN_TIME: &[Member] = &[
+    optional("SourceTableArn", NameOrArn),
+    optional("SourceTableName", Name),
+    TARGET,
+    optional("UseLatestRestorableTime", Bool),
+    optional("RestoreDateTime", Time),
+    NEW_BILLING,
+    NEW_GLOBAL_INDEXES,
+    NEW_LOCAL_INDEXES,
+    NEW_PROVISIONED,
+    NEW_ON_DEMAND,
+    NEW_ENCRYPTION,
+    NEW_VECTORS,
+];
+
 const OF_TABLE: Member = optional("TableName", NameOrArn);
 const OF_TABLE_ARN: Member = optional("TableArn", TABLE_ARN);
 const NEXT_TOKEN: Member = optional("NextToken", TEXT);
@@ -209,7 +253,7 @@ const LIST_BACKUPS: &[Member] = &[
     UP_TO_100,
     optional("TimeRangeLowerBound", Time),
     optional("TimeRangeUpperBound", Time),
-    optional("ExclusiveStartBackupArn", Text(Bounds(37, 1_024))),
+    optional("ExclusiveStartBackupArn", BACKUP_ARN),
     optional("BackupType", Choice(&["ALL", "AWS_BACKUP", "USER", "SYSTEM"])),
 ];
 const LIST_BULK_OPERATIONS: &[Member] = &[

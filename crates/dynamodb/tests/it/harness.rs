@@ -9,6 +9,7 @@ pub const CALLER: Caller<'static> = Caller {
     host: "localhost:7004",
     attempt: None,
     is_lenient: false,
+    has_backups: false,
     visible: None,
 };
 

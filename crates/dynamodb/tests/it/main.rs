@@ -1,6 +1,7 @@
 //! Requests and their responses, as JSON, on a bucket in memory.
 
 mod arns;
+mod backups;
 mod bounds;
 mod expressions;
 mod expressions_errors;

@@ -189,7 +189,7 @@ fn false_promises_are_refused_and_stored_only_for_a_lenient_caller() {
     let resource = json!({"ResourceArn": ARN});
     let policy = r#"{"Statement": []}"#;
     let recovery = |db: &mut Db| {
-        let mut backups = db.ok("DescribeContinuousBackups", orders(json!({})));
+        let (_, mut backups) = db.send("DescribeContinuousBackups", &orders(json!({})), &LENIENT);
         backups["ContinuousBackupsDescription"]["PointInTimeRecoveryDescription"]["PointInTimeRecoveryStatus"].take()
     };
     assert_eq!(recovery(&mut db), "DISABLED");

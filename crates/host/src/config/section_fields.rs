@@ -145,8 +145,8 @@ pub(super) const SECTION_FIELDS: &[Field] = &[
         "dynamodb.lenient",
         Kind::Flag,
         "false",
-        "Store and show point-in-time recovery, encryption and resource policies, which have no effect, instead of \
-         refusing them",
+        "Store and show settings that have no effect, instead of refusing them: encryption, resource policies, and \
+         point-in-time recovery without backups",
     ),
     field(
         "dynamodb.retry_once",

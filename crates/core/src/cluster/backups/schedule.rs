@@ -25,9 +25,25 @@ pub struct Schedule {
     due_since: Option<Time>,
     /// This node begins no backup before this time, because its last attempt could not begin.
     not_before: Time,
+    /// When the last backup with retention began, if this node has seen others without it since.
+    retention_ms: Option<u64>,
 }
 
 impl Schedule {
+    /// Notes a backup that has begun. One without retention does not put the next scheduled backup off, since frequent
+    /// ones would otherwise keep old backups from ever being deleted.
+    pub fn on_backup(&mut self, backups: &Backups, has_retention: bool) {
+        let last_ms = backups.last(JobKind::Backup).map_or(0, |(job, _)| job.began_ms);
+        self.retention_ms = (!has_retention).then_some(self.retention_ms.unwrap_or(last_ms));
+    }
+
+    /// True if the backup that is due every `every_ms` is to begin.
+    #[must_use]
+    pub fn is_due(&self, backups: &Backups, every_ms: u64, now_ms: u64) -> bool {
+        let is_put_off = self.retention_ms.is_some_and(|ms| ms.abs_diff(now_ms) >= every_ms);
+        backups.is_due(every_ms, now_ms) || (is_put_off && every_ms > 0 && backups.job.is_none())
+    }
+
     /// True if this node is to begin the backup now.
     pub fn is_turn(&mut self, now: Time, is_due: bool, cluster: &Cluster, me: NodeId, is_leading: bool) -> bool {
         self.due_since = is_due.then(|| self.due_since.unwrap_or(now));
@@ -85,19 +101,37 @@ mod tests {
         assert_eq!(turns, [Some(0), Some(3_000), Some(6_000)]);
     }
 
-    #[test]
-    fn a_backup_is_overdue_unless_one_is_about_to_begin_or_to_end() {
-        let job = Job {
+    fn backup(began_ms: u64) -> Job {
+        Job {
             number: 1,
             kind: JobKind::Backup,
             backup: "b".into(),
-            began_ms: 0,
-            changed_ms: 0,
+            began_ms,
+            changed_ms: began_ms,
             settings: 0,
             plan: Default::default(),
             tasks: Vec::new(),
             is_published: false,
+        }
+    }
+
+    #[test]
+    fn backups_without_retention_do_not_put_the_scheduled_one_off() {
+        let mut schedule = Schedule::default();
+        let mut backups = Backups::default();
+        let mut due_after = |minute: u64, has_retention| {
+            schedule.on_backup(&backups, has_retention);
+            backups.ended = vec![(backup(minute * 60_000), None)];
+            (minute..).find(|minute| schedule.is_due(&backups, HOUR_MS, minute * 60_000))
         };
+        let begun = [(5, true), (30, false), (50, false), (65, true)];
+        let due = begun.map(|(minute, has_retention)| due_after(minute, has_retention));
+        assert_eq!(due, [65, 65, 65, 125].map(Some));
+    }
+
+    #[test]
+    fn a_backup_is_overdue_unless_one_is_about_to_begin_or_to_end() {
+        let job = backup(0);
         let first_overdue_ms = |backups: &Backups| {
             (0..3 * HOUR_MS)
                 .step_by(1_000)

@@ -8,6 +8,7 @@ use torc_core::base::time::Wall;
 use torc_core::cluster::Cluster;
 use torc_core::cluster::backups::{Job, JobKind, Task};
 use torc_core::cluster::ring::Wanted;
+use torc_dynamodb::BackupCall;
 
 use crate::http::api::{BackupJob, BackupJobKind, BackupJobState, BucketSettings, NewBackup, Restore, Verification};
 use crate::http::encoding::dates::rfc3339;
@@ -29,6 +30,8 @@ pub enum BackupRequest {
     PlanRestore(Restore),
     /// `api::BackupJob`.
     Restore(Restore),
+    /// A request of DynamoDB's API whose grants are checked. It has no route, and is answered in that API's form.
+    OfTables(Box<BackupCall>),
 }
 
 impl BackupRequest {

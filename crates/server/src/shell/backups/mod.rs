@@ -3,6 +3,7 @@
 //! `Job::duty` tells this node to do next. The *target* is the folder or S3 bucket that holds the backups.
 
 mod requests;
+mod tables;
 mod tasks;
 mod worker_thread;
 
@@ -33,14 +34,15 @@ pub async fn drive(shell: Rc<Shell>) {
     while !shell.shared.is_draining() {
         let cluster = cluster(&shell);
         let now = shell.shared.clock.time();
-        let is_due = cluster
-            .backups()
-            .is_due(shell.shared.config.backup.every_ms(), now_ms(&shell));
+        let is_due = schedule.is_due(cluster.backups(), shell.shared.config.backup.every_ms(), now_ms(&shell));
         let is_turn = schedule.is_turn(now, is_due, &cluster, shell.shared.id, is_leading(&shell));
         if !is_due {
             shell.health.borrow_mut().why_no_backup = None;
         }
         if let Some(job) = &cluster.backups().job {
+            if job.kind == JobKind::Backup {
+                schedule.on_backup(cluster.backups(), expires_old_backups(&shell, job));
+            }
             follow(&shell, job).await;
             discard_tables_if_failed(&shell, job).await;
             tokio::task::spawn_local(discard_files(Rc::clone(&shell), job.number));
@@ -50,7 +52,7 @@ pub async fn drive(shell: Rc<Shell>) {
         let is_ready = || shell.engine.borrow().node().readiness().is_ok();
         if is_turn
             && is_ready()
-            && let Err(problem) = requests::begin_backup(&shell, NewBackup::default()).await
+            && let Err(problem) = requests::begin_backup(&shell, NewBackup::default(), |_| {}).await
         {
             schedule.on_failure(now);
             let before = shell.health.borrow_mut().why_no_backup.replace(problem.message.clone());
@@ -60,6 +62,12 @@ pub async fn drive(shell: Rc<Shell>) {
         }
         drop(timeout(Duration::from_secs(1), rings.changed()).await);
     }
+}
+
+/// False for a backup that suspends retention, as those do that DynamoDB's API begins.
+fn expires_old_backups(shell: &Shell, job: &Job) -> bool {
+    let keeps_all = serde_json::from_slice::<save::BackupPlan>(&job.plan).is_ok_and(|plan| plan.keep_ms == 0);
+    !keeps_all || shell.shared.config.backup.keep_days == 0
 }
 
 /// Takes part in a job until it ends.

@@ -13,22 +13,23 @@ use torc_core::base::features;
 use torc_core::base::time::Wall;
 use torc_core::cluster::backups::{CANCELLED, Job, JobChange, JobKind, Task};
 use torc_core::cluster::{Cluster, Command};
+use torc_dynamodb::Response;
 use torc_frontends::http::api::{BackupJob, BackupStatus, BackupsView, NewBackup, Restore, RestorePlan, Verification};
 use torc_frontends::http::{BackupRequest, Code, HttpReply, Problem, rfc3339};
 use torc_host::archive;
 use torc_host::config::{BackupConfig, ByteSize, given};
 
-use super::{cluster, now_ms, tasks, worker_thread};
+use super::{cluster, now_ms, tables, tasks, worker_thread};
 use crate::shell::admin::decisions::{DECISION_TIME_MAX, decide, need_majority, undecided, until};
 use crate::shell::state::Shell;
 
-const DAY_MS: u64 = 86_400_000;
+pub(super) const DAY_MS: u64 = 86_400_000;
 
 /// A restore that is ready to begin.
-struct PlannedRestore {
+pub(super) struct PlannedRestore {
     /// The state of the cluster that it was planned for.
-    cluster: Arc<Cluster>,
-    job: Job,
+    pub cluster: Arc<Cluster>,
+    pub job: Job,
     /// What the operator is shown.
     plan: RestorePlan,
 }
@@ -38,12 +39,20 @@ pub async fn answer(shell: &Shell, request: BackupRequest) -> Result<HttpReply, 
         BackupRequest::Show => return Ok(HttpReply::document(&status(shell))),
         BackupRequest::Cancel => return cancel(shell).await.map(|job| HttpReply::document(&job)),
         BackupRequest::List => return list(shell).await.map(|all| HttpReply::document(&all)),
+        BackupRequest::OfTables(call) => {
+            let Response { status, body } = Box::pin(tables::answer(shell, *call)).await.into();
+            return Ok(HttpReply {
+                status: StatusCode::from_u16(status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR),
+                headers: Vec::new(),
+                body: body.into(),
+            });
+        }
         BackupRequest::PlanRestore(request) => {
             return plan_restore(shell, request)
                 .await
                 .map(|planned| HttpReply::document(&planned.plan));
         }
-        BackupRequest::Begin(request) => begin_backup(shell, request).await?,
+        BackupRequest::Begin(request) => begin_backup(shell, request, |_| {}).await?,
         BackupRequest::Verify(request) => begin_verification(shell, request).await?,
         BackupRequest::Restore(request) => {
             let PlannedRestore { cluster, job, plan } = plan_restore(shell, request).await?;
@@ -73,7 +82,12 @@ fn status(shell: &Shell) -> BackupStatus {
     }
 }
 
-pub(super) async fn begin_backup(shell: &Shell, request: NewBackup) -> Result<BackupJob, Problem> {
+/// Begins a backup, whose plan `amend` may change.
+pub(super) async fn begin_backup(
+    shell: &Shell,
+    request: NewBackup,
+    amend: impl FnOnce(&mut save::BackupPlan),
+) -> Result<BackupJob, Problem> {
     let config = &shell.shared.config;
     let cluster = idle_cluster(shell).await?;
     let mut plan = save::BackupPlan {
@@ -86,6 +100,7 @@ pub(super) async fn begin_backup(shell: &Shell, request: NewBackup) -> Result<Ba
         bytes_per_second: request.bytes_per_second.unwrap_or(config.backup.bytes_per_second.0),
         ..save::BackupPlan::default()
     };
+    amend(&mut plan);
     let tasks = plan.tasks(&cluster);
     let time = rfc3339(Wall(now_ms(shell))).replace(['-', ':'], "");
     let id = format!("{time:.15}Z-{}", cluster.backups().last_number);
@@ -135,7 +150,7 @@ async fn begin_verification(shell: &Shell, request: Verification) -> Result<Back
     begin(shell, &cluster, job).await
 }
 
-async fn plan_restore(shell: &Shell, request: Restore) -> Result<PlannedRestore, Problem> {
+pub(super) async fn plan_restore(shell: &Shell, request: Restore) -> Result<PlannedRestore, Problem> {
     let now_ms = now_ms(shell);
     let is_users_only = request.is_users_only();
     let revision_clock = shell.engine.borrow().decisions.revision_clock;
@@ -275,7 +290,7 @@ async fn new_job(
     })
 }
 
-async fn begin(shell: &Shell, cluster: &Cluster, job: Job) -> Result<BackupJob, Problem> {
+pub(super) async fn begin(shell: &Shell, cluster: &Cluster, job: Job) -> Result<BackupJob, Problem> {
     let number = cluster.backups().last_number;
     let id = job.backup.clone();
     let began_at = rfc3339(Wall(job.began_ms));
@@ -330,7 +345,7 @@ async fn at_target<T: Send + 'static>(
         .map_err(problem)
 }
 
-fn problem(error: Error) -> Problem {
+pub(super) fn problem(error: Error) -> Problem {
     match error {
         Error::Target(text) | Error::Unavailable(text) => Problem::new(Code::Unavailable, text),
         other => Problem::new(Code::ChangeRefused, other.to_string()),

@@ -62,7 +62,7 @@ pub(super) fn sale(n: usize) -> Value {
     })
 }
 
-fn fill(node: &Node, table: &str, count: usize) {
+pub(super) fn fill(node: &Node, table: &str, count: usize) {
     let puts = Vec::from_iter((0..count).map(|n| json!({ "PutRequest": { "Item": sale(n) } })));
     for batch in puts.chunks(25) {
         ask(node, "BatchWriteItem", json!({ "RequestItems": { table: batch } }));

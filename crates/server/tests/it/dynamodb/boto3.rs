@@ -4,6 +4,7 @@ use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
 use std::process::{Command, Stdio};
 
+use super::backup_api::Target;
 use super::outcomes::roles;
 use super::signer::Signer;
 use super::{small, with_orders};
@@ -48,6 +49,39 @@ def code(call):
         return error.response["Error"]["Code"]
 wrong = boto3.client("dynamodb", aws_access_key_id=os.environ["AWS_ACCESS_KEY_ID"], aws_secret_access_key="wrong")
 print(code(wrong.list_tables), code(lambda: client.describe_table(TableName="Other")))
+"#;
+
+const RESTORES: &str = r#"
+import time, boto3
+client = boto3.client("dynamodb")
+def put(id):
+    client.put_item(TableName="Orders", Item={"id": {"S": id}})
+def count(table):
+    client.get_waiter("table_exists").wait(TableName=table)
+    return client.scan(TableName=table)["Count"]
+def status(arn):
+    return client.describe_backup(BackupArn=arn)["BackupDescription"]["BackupDetails"]["BackupStatus"]
+arns = []
+for name in ["one", "two"]:
+    put(name)
+    arns.append(client.create_backup(TableName="Orders", BackupName=name)["BackupDetails"]["BackupArn"])
+    while status(arns[-1]) == "CREATING":
+        time.sleep(0.2)
+pages = client.get_paginator("list_backups").paginate(TableName="Orders", PaginationConfig={"PageSize": 1})
+assert list(pages.search("BackupSummaries[].BackupArn")) == arns
+client.restore_table_from_backup(BackupArn=arns[0], TargetTableName="One")
+assert count("One") == 1
+enabled = client.update_continuous_backups(TableName="Orders",
+    PointInTimeRecoverySpecification={"PointInTimeRecoveryEnabled": True})
+earliest = enabled["ContinuousBackupsDescription"]["PointInTimeRecoveryDescription"]["EarliestRestorableDateTime"]
+time.sleep(0.01)
+put("three")
+client.restore_table_to_point_in_time(SourceTableName="Orders", TargetTableName="Two", RestoreDateTime=earliest)
+assert count("Two") == 2
+try:
+    client.restore_table_from_backup(BackupArn=arns[0], TargetTableName="Two")
+except client.exceptions.TableAlreadyExistsException:
+    print("refused")
 "#;
 
 fn python(script: &str, endpoint: &str, keys: &Signer) -> Command {
@@ -99,4 +133,14 @@ fn boto3_signs_over_tls_also_what_it_packs() {
         done(&output.expect("Python starts")).trim(),
         "InvalidSignatureException AccessDeniedException"
     );
+}
+
+#[test]
+#[ignore = "needs Python: cargo xtask ci tests"]
+fn boto3_backs_up_lists_and_restores_with_its_waiter_and_its_paginator() {
+    let target = Target::new();
+    let cluster = with_orders(1, &target.settings(""));
+    let endpoint = format!("http://{}", cluster[0].dynamodb_address());
+    let output = python(RESTORES, &endpoint, &Signer::new("dummy", "dummy")).output();
+    assert_eq!(done(&output.expect("Python starts")), "refused\n");
 }

@@ -43,7 +43,23 @@ fn table() -> Vec<(&'static str, &'static str, Value)> {
     let stream = format!("{ARN}/stream/2026-01-01T00:00:00.000");
     let shard = "shardId-00000001767225600000-00000001";
     let recovery = json!({ "PointInTimeRecoveryEnabled": false });
+    let backup = format!("{ARN}/backup/20261224T093000Z-7");
+    let restore = |source: &str, target: &str| {
+        json!({
+            "BackupArn": backup.replace("Orders", source),
+            "SourceTableName": source,
+            "UseLatestRestorableTime": true,
+            "TargetTableName": target,
+        })
+    };
+    let restores = "RestoreTableFromBackup RestoreTableToPointInTime";
     vec![
+        ("mrwba", "DescribeBackup", json!({ "BackupArn": backup })),
+        ("ba", "CreateBackup", with("BackupName", "monday".into())),
+        ("ba", restores, restore("Orders", "Orders")),
+        ("ba", restores, restore("Orders", "Orders2")),
+        ("a", restores, restore("Orders", "Copy")),
+        ("a", restores, restore("Secret", "Orders")),
         (
             "nomrwba",
             "ListTables DescribeEndpoints DescribeLimits ListBackups ListContributorInsights ListExports ListImports \

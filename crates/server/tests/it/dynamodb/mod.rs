@@ -1,6 +1,7 @@
 //! The DynamoDB port. What the operations mean is tested in `torc-dynamodb`; this is their way through real nodes.
 
 mod backup;
+mod backup_api;
 mod backup_s3;
 mod boto3;
 mod grants;

@@ -1,5 +1,6 @@
 //! Requests at the DynamoDB port. The connection, its limits and the reading of bodies are those of the HTTP port.
 
+mod backups;
 mod guard;
 pub mod operations;
 

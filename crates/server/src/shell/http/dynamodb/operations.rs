@@ -21,6 +21,7 @@ use torc_frontends::requests::{self, Verdict};
 use torc_frontends::resp::Ticket;
 use torc_host::config::{DYNAMODB_PORT, join_host, split_address};
 
+use super::backups;
 use crate::shell::clients::Client;
 use crate::shell::engine::waiters::Waiter;
 use crate::shell::security::audit::{AuditedAction, Refusal};
@@ -86,11 +87,21 @@ pub(super) async fn run(shard: &Shard, client: &Rc<Client>, request: &Request<'_
             return response;
         }
     };
-    let (response, needs) = match body.and_then(|body| plan(shard, client, request, operation, body)) {
+    let (mut response, needs) = match body.and_then(|body| plan(shard, client, request, operation, body)) {
         Ok(RequestPlan::Call(call)) => (perform(shard, client, request, operation, &call).await, call.needs),
         Ok(RequestPlan::Answer(response)) => (response, Vec::new()),
+        Ok(RequestPlan::Backups(call)) => {
+            let audited = audit(shard, client, request, operation, &call.request.needs());
+            let response = backups::ask(shard, call, &request.who.rights).await;
+            (with_audit(audited, response), Vec::new())
+        }
         Err(error) => (error.into(), Vec::new()),
     };
+    if operation.is_about_tables()
+        && let Some(visible) = frontend::visible(&request.who.rights)
+    {
+        response.hide_restore_source(&visible);
+    }
     measures.answered(operation.name, &needs, &response, began, shard.begin_turn().time);
     (shard.shared.requests()).add(requests::Operation::Call, Verdict::of_dynamodb(&response), 1);
     response
@@ -124,11 +135,13 @@ fn plan(
         host: request.host,
         attempt,
         is_lenient: settings.lenient,
+        has_backups: !shard.shared.config.backup.to.is_empty(),
         visible: visible.as_deref(),
     };
     let plan = operation.plan(&body, &caller)?;
     let needs: &[Need] = match &plan {
         RequestPlan::Call(call) => &call.needs,
+        RequestPlan::Backups(call) => &call.request.needs(),
         RequestPlan::Answer(_) => &[],
     };
     if let Err(denied) = frontend::permit(&request.who.rights, needs) {
@@ -156,25 +169,30 @@ async fn perform(
     call: &Call,
 ) -> Response {
     let manages = call.needs.iter().any(|need| need.access == Access::Manage);
-    let is_audited = manages || (request.audits_scans && operation.name == "Scan");
-    let mut audited = (is_audited && shard.shared.security.is_secured()).then(|| {
-        let action = frontend::action(operation.name, &call.needs);
-        AuditedAction::new(request.who, client.address(), action)
-    });
+    let audited = audit(shard, client, request, operation, &call.needs);
+    // Requests for items, which must be fast, have nothing to do with backups.
+    let ring = operation.is_about_tables().then(|| shard.ring());
+    if let Some(refusal) = (ring.as_ref()).and_then(|ring| backups::refusal(ring.cluster(), operation.name, call)) {
+        return with_audit(audited, refusal);
+    }
     let may_write = call.job.may_write();
     let is_retry = || may_write && Try::of(request.headers).is_some_and(|it| it.number > 1);
     client.holds(call.job.as_bytes().len());
     let is_split = || (shard.ring().catalog().bucket(TABLES_BUCKET_ID)).is_some_and(|bucket| bucket.groups > 0);
     let timeout_ms = (manages && may_write && is_split()).then_some(TABLE_CHANGE_MS);
-    let response = match outcome(shard, client, call, timeout_ms).await {
+    let mut response = match outcome(shard, client, call, timeout_ms).await {
         Ok(Outcome::Replies(replies, _)) => operation.respond(&replies),
         Ok(Outcome::Failed(failure)) => frontend::failed(&failure, is_retry()).into(),
         Ok(_) => unreachable!("a call ends with replies or a failure"),
         Err(error) => error.into(),
     };
-    if let Some(audited) = &mut audited {
-        audited.status = Some(response.status);
+    if let Some(ring) = ring {
+        response = match operation.rest(&response, shard.shared.config.dynamodb.lenient) {
+            Some(rest) => backups::ask(shard, rest, &request.who.rights).await,
+            None => backups::while_restored(ring.cluster(), operation.name, call, &response).unwrap_or(response),
+        };
     }
+    let response = with_audit(audited, response);
     if response.body.len() <= client.may_hold() {
         return response;
     }
@@ -186,6 +204,27 @@ async fn perform(
     };
     let cause = Cause::NoMemory;
     frontend::failed(&Failure { cause, certainty }, false).into()
+}
+
+/// The request's entry in the audit log, if it gets one. The entry is written when it is dropped.
+fn audit<'a>(
+    shard: &Shard,
+    client: &Client,
+    request: &Request<'a>,
+    operation: Operation,
+    needs: &[Need],
+) -> Option<AuditedAction<'a>> {
+    let manages = needs.iter().any(|need| need.access == Access::Manage);
+    let is_audited = manages || (request.audits_scans && operation.name == "Scan");
+    (is_audited && shard.shared.security.is_secured())
+        .then(|| AuditedAction::new(request.who, client.address(), frontend::action(operation.name, needs)))
+}
+
+fn with_audit(audited: Option<AuditedAction<'_>>, response: Response) -> Response {
+    if let Some(mut audited) = audited {
+        audited.status = Some(response.status);
+    }
+    response
 }
 
 /// Sends a call to the leader. If that is silent, a read that may be stale falls back to this node's own records,
