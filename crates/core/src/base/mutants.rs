@@ -365,6 +365,8 @@ torc_txn::planted_bugs! {
     LostRangeReadsAsAbsent: Scenario("losses::a_block_is_corrupt_at_all_replicas"),
     /// A restart forgets the lost ranges.
     LostRangeUnsaved: Scenario("losses::a_block_is_corrupt_at_all_replicas"),
+    /// A restart forgets that a replica which is being rebuilt was wiped.
+    WipeForgotten: Scenario("losses::all_replicas_are_wiped_and_one_restarts"),
     /// The target of a move does not take over the lost ranges of its source.
     LostRangeNotInherited: Scenario("losses::a_block_is_corrupt_at_all_replicas"),
     /// A walk over a bucket's keys passes a lost range without an error.

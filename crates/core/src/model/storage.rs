@@ -619,8 +619,13 @@ pub struct CleanMarker {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct StoredHole {
     pub range: Range,
-    /// The number of the boot that has stored it.
+    /// The number of the boot that has stored it, or [`Self::WIPED`].
     pub boot: u64,
+}
+
+impl StoredHole {
+    /// Marks a replica whose disk was wiped. No boot follows this one, so earlier releases ignore the hole.
+    pub const WIPED: u64 = u64::MAX;
 }
 
 /// What the shell found on disk when it started the node.

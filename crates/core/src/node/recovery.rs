@@ -9,7 +9,7 @@ use crate::base::limits::{PULL_RECORDS_MAX, PULLS_GIVEN_MAX};
 use crate::base::mutants::{Mutant, active};
 use crate::model::bucket::{Bucket, Durability, StorageClass};
 use crate::model::loss::LostRanges;
-use crate::model::storage::{BootState, Range, ReplicaState, ScanPage, StoreError, StoreReply};
+use crate::model::storage::{BootState, Range, ReplicaState, ScanPage, StoreError, StoreReply, StoredHole};
 use crate::protocol::message::{Message, Pull, PullReply, Refusal};
 use crate::recovery::rebuild::first_page;
 
@@ -81,8 +81,12 @@ impl Node {
         let mut page = page.unwrap_or_default();
         self.local_replica.add_damaged_head(&mut page);
         page.damaged.iter().for_each(|key| self.site.record_damage(key));
-        let damaged = page.damaged.iter().filter(|_| !active(Mutant::DamageUnsaid));
-        let damaged = LostRanges::undated(damaged.map(Range::of_record));
+        let damaged = if active(Mutant::DamageUnsaid) {
+            &[]
+        } else {
+            &page.damaged[..]
+        };
+        let damaged = LostRanges::undated(damaged.iter().map(Range::of_record));
         let lacking_now = self.site.replica_states.lacking(giving.place, &giving.range);
         let lacking = giving.lacking.zip(lacking_now).map(|(mut lacking, now)| {
             lacking.add_all(now.as_slice().iter().chain(damaged.as_slice()));
@@ -105,8 +109,11 @@ impl Node {
 
     /// Rebuilds the local replica of a place that can't be relied on, unless it is the only one.
     pub(super) fn begin_rebuild(&mut self, place: Place) {
-        // A stored hole must be replaced too, or the next start would trust the rest of the place.
-        if self.site.replica_states.is_complete(place) || self.site.replica_states.hole(place).is_some() {
+        // A stored hole must be replaced too, or the next start would trust the rest of the place. A wipe must be
+        // stored.
+        let states = &self.site.replica_states;
+        let is_wiped = states.is_wiped(place) && states.of(place) == Some(ReplicaState::Rebuilding);
+        if states.is_complete(place) || states.hole(place).is_some() || is_wiped {
             self.hold(place, Some(ReplicaState::Rebuilding));
         }
         self.take_up(place);
@@ -159,6 +166,10 @@ impl Node {
             }
         }
         for (place, hole) in &boot.holes {
+            if hole.boot == StoredHole::WIPED {
+                self.site.replica_states.set_wiped(*place);
+                continue;
+            }
             let is_kept = self.site.bucket(place.1).is_some_and(|bucket| is_kept(&bucket, boot));
             if !is_kept || self.site.replica_states.of(*place) != Some(ReplicaState::Rebuilding) {
                 continue;

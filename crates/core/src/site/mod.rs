@@ -58,6 +58,7 @@ use smallvec::SmallVec;
 
 use crate::base::deadlines::Deadlines;
 use crate::base::id::{ActorEpoch, ActorId, BucketId, CLUSTER_GROUP, NodeId, OpId, PartitionId, Place, Token};
+use crate::base::mutants::{Mutant, active};
 use crate::base::random::Random;
 use crate::base::time::{Hlc, HlcClock, Now, Time};
 use crate::cluster::ring::{Ring, placement_hash};
@@ -428,6 +429,14 @@ impl Site {
             self.save_lost_ranges();
         }
         self.set_replica_state(place, replica_state);
+        // After a restart the replica must still know that it lacks everything, or lost keys would read as absent.
+        if self.replica_states.is_wiped(place) && !active(Mutant::WipeForgotten) {
+            let stored = StoredHole {
+                range: self.routing.partitions().range(place),
+                boot: StoredHole::WIPED,
+            };
+            return self.ask_store(StoreOp::PutMeta(Meta::Hole(place.0, Box::new(stored))));
+        }
         self.ask_store(StoreOp::PutMeta(Meta::ReplicaState(place.0, place.1, replica_state)))
     }
 

@@ -82,13 +82,17 @@ impl ReplicaStates {
         self.wiped.insert(place);
     }
 
+    pub(crate) fn is_wiped(&self, place: Place) -> bool {
+        self.wiped.contains(&place)
+    }
+
     /// The parts of a range of this place in which the replica has lost what it had acknowledged; `None` if it can't
     /// tell.
     pub(crate) fn lacking(&self, place: Place, range: &Range) -> Option<LostRanges> {
         let lacking = match (self.of(place), self.hole(place)) {
             (Some(ReplicaState::Complete), _) => None,
             (_, Some(hole)) => hole.overlap(range),
-            _ if self.wiped.contains(&place) || self.is_outdated(place) => Some(range.clone()),
+            _ if self.is_wiped(place) || self.is_outdated(place) => Some(range.clone()),
             _ => return None,
         };
         Some(LostRanges::undated(lacking))

@@ -1,5 +1,6 @@
 //! Out of one cluster and into another: dots, contexts and expiry stay as they were.
 
+mod emptied;
 pub mod moments;
 mod tables;
 
@@ -284,47 +285,6 @@ fn what_was_deleted_by_mistake_is_back_after_an_import() {
             assert_eq!(resp.call(ask), answer, "{ask} after {mistake}");
         }
         assert!(matches!(resp.call("TTL short"), Reply::Integer(900..=1_000)));
-    }
-}
-
-/// A hash keeps its head when it loses its last field. That head hid an older string, and gave a set its type.
-#[test]
-#[ignore = "takes seconds: cargo xtask ci tests"]
-fn an_import_replaces_an_emptied_hash_and_leaves_one_with_a_field_alone() {
-    let cluster = one_node();
-    for conflict in ["lww", "merge"] {
-        cluster.make_bucket(conflict, &format!(r#"{{"conflict":"{conflict}"}}"#));
-        let mut resp = cluster[0].resp();
-        resp.call(&format!("TORC.USE {conflict}"));
-        let mut keys = vec![("SET @ v", "GET @", "v"), ("HSET @ f 1", "HGETALL @", "f 1")];
-        if conflict == "merge" {
-            keys.extend([("INCRBY @ 7", "GET @", "7"), ("SADD @ m", "SMEMBERS @", "m")]);
-        }
-        let mut call = |line: &str, key: &str| resp.call(&line.replace('@', key)).text();
-        let names = |write: &str| ["emptied", "newer"].map(|state| format!("{state}-{}", &write[..3]));
-        for (write, ..) in &keys {
-            for key in names(write) {
-                call(write, &key);
-                call("EXPIRE @ 9000", &key);
-            }
-        }
-        let export = done(&torc(&cluster, &["export", conflict]));
-        for (write, ..) in &keys {
-            for key in names(write) {
-                call("DEL @", &key);
-                call("HSET @ z 2", &key);
-            }
-            assert_eq!(call("HDEL @ z", &names(write)[0]), "1");
-        }
-        for _ in 0..2 {
-            done(&torc_with(&cluster, 0, &["import", conflict], export.as_bytes()));
-            for (write, read, value) in &keys {
-                let [emptied, newer] = names(write);
-                assert_eq!(call(read, &emptied), *value, "{conflict}: {write}");
-                assert_ne!(call("TTL @", &emptied), "-1", "{conflict}: {write}");
-                assert_eq!(call("HMGET @ z m", &newer), "2 nil", "{conflict}: {write}");
-            }
-        }
     }
 }
 

@@ -41,6 +41,29 @@ pub(crate) fn a_block_is_corrupt_at_all_replicas(seed: u64) {
     assert!(fixture.get(A, All, &[]).is_empty());
 }
 
+/// A replica that restarts while it waits for the other must still know that it has nothing.
+pub(crate) fn all_replicas_are_wiped_and_one_restarts(seed: u64) {
+    let mut fixture = with_replicas(seed, &[SOURCE, TARGET], Conflict::Siblings);
+    fixture.put(SOURCE, "v", All, &[]);
+    fixture.is_strict = false;
+    for host in [SOURCE, TARGET] {
+        fixture.world.kill(host, Death::Wipe, EVER_US);
+    }
+    fixture.start(SOURCE);
+    fixture.pass_ms(10_000);
+    fixture.kill(SOURCE);
+    fixture.start(SOURCE);
+    fixture.start(TARGET);
+    fixture.until(|fixture| {
+        [SOURCE, TARGET]
+            .iter()
+            .all(|host| fixture.node(*host).rebuilding().is_empty())
+    });
+    fixture.pass_ms(5_000);
+    let outcome = fixture.outcome_of(A, fixture.to_read(All));
+    assert!(is_lost(Some(outcome.clone())), "{outcome:?}");
+}
+
 /// The hash must not read as whole, until it is deleted and written anew.
 pub(crate) fn a_field_is_corrupt_at_all_replicas(seed: u64) {
     let conflict = [Conflict::Lww, Conflict::Merge][seed as usize % 2];

@@ -195,7 +195,11 @@ impl Importing {
             (RoundState::Ready, Stage::Checking(gathering, held)) => {
                 let is_emptied = matches!(view(&gathering.gathered, &Want::Head, site.now.wall), KeyView::Absent);
                 let mut held = std::mem::take(&mut **held);
-                held.emptied.extend(held.unchecked.pop().filter(|_| is_emptied));
+                if let Some(name) = held.unchecked.pop()
+                    && is_emptied
+                {
+                    held.emptied.push(name);
+                }
                 self.check_next(held, site)
             }
             _ => OperationProgress::Continue,

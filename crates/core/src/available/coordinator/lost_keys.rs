@@ -76,7 +76,8 @@ impl Merged {
             .lost
             .around(key)
             .filter(|lost| self.cleared_at(key) < lost.found_at);
-        open.map(|lost| lost.found_at).max().filter(|_| !self.has_written(key))
+        let found_at = open.map(|lost| lost.found_at).max()?;
+        (!self.has_written(key)).then_some(found_at)
     }
 
     /// True if `FLUSHDB` has cleared the range since it was lost, or if it is one record, which was written again.

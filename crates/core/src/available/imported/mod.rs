@@ -76,7 +76,7 @@ pub(crate) fn overriding_heads(records: &Records, held: impl Fn(&RecordKey) -> O
         } else {
             *key == name
                 && matches!(head.payload, Payload::HashHead | Payload::SetHead)
-                && head.timestamp > brought.timestamp
+                && head.timestamp.max(head.expiry.timestamp) > brought.timestamp
                 && (&head.payload, head.expires_at()) != (&brought.payload, brought.expires_at())
         };
         overrides.then_some(name)

@@ -21,6 +21,10 @@ impl LocalReplica {
         let Some((range, size)) = job.first_try.take().map(|first| *first) else {
             return false;
         };
+        // A kept file may also have corrupt blocks of which other replicas have good copies.
+        if (site.routing.partitions().places(&range)).any(|place| site.routing.replicas(place).len() > 1) {
+            return false;
+        }
         let blocks = site.losses.kept_blocks.iter();
         let met = blocks.filter_map(|block| Some((range_of(block, range.bucket).overlap(&range)?, block)));
         let Some((unread, block)) = met.min_by(|a, b| a.0.start.cmp(&b.0.start)) else {
@@ -40,7 +44,11 @@ impl LocalReplica {
             for key in &edges {
                 self.read_record(id, &mut job, key, site, &mut Uncached);
             }
-            job.answer.complete_up_to = unread.end.clone().filter(|_| unread.end != range.end);
+            job.answer.complete_up_to = if unread.end == range.end {
+                None
+            } else {
+                unread.end.clone()
+            };
             job.answer.lost.add(LostRange {
                 range: unread,
                 found_at: site.clock.stamp(site.now.wall, Hlc::ZERO),

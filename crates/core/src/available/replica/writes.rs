@@ -267,7 +267,11 @@ pub(super) fn base_of<'a>(
         && matches!(change, Change::Merge(_))
         && !key.is_partition_head()
         && states.is_outdated(site.routing.place_of(key));
-    current.filter(|_| !is_replaced || active(Mutant::OutdatedRecordMerged))
+    if is_replaced && !active(Mutant::OutdatedRecordMerged) {
+        None
+    } else {
+        current
+    }
 }
 
 /// True if the record may hold a dot that this node has stamped under its current identity (actor epoch).

@@ -109,10 +109,11 @@ impl Check {
         let is_old = |key: &RecordKey, clock| !needs_age || age.as_ref().is_some_and(|age| age.covers(key, clock));
         // In a lost range, only its tombstone tells a deleted key from a lost one.
         let is_needed = |key: &RecordKey| {
-            let lost = site.losses.of(*place).filter(|_| !active(Mutant::LostRangeCollected));
-            lost.is_some_and(|lost| {
-                lost.covers(key) || (key.sort_key().is_empty() && lost.overlapping(&range_of_key(key)).next().is_some())
-            })
+            !active(Mutant::LostRangeCollected)
+                && site.losses.of(*place).is_some_and(|lost| {
+                    lost.covers(key)
+                        || (key.sort_key().is_empty() && lost.overlapping(&range_of_key(key)).next().is_some())
+                })
         };
         let mut differing = Vec::new();
         for (at, (seen, (key, _))) in self.seen.iter().zip(entries).enumerate() {

@@ -91,7 +91,7 @@ impl Quarantine {
         self.unknown.values().flatten().copied().collect()
     }
 
-    /// Handles another replica's report of what was collected. Returns the places whose records it shows to be outdated.
+    /// Handles another replica's report of what was collected. Returns the places that it shows to be outdated.
     pub(crate) fn on_generations(&mut self, from: NodeId, collected: &Generations, site: &Site) -> Vec<Place> {
         let mut outdated = Vec::new();
         // Ignore a peer with a newer ring. It is asked again once this node knows the current replicas.

@@ -4,7 +4,7 @@ use torc_core::base::id::NodeId;
 use torc_core::model::command::Options;
 use torc_core::model::key::RecordKey;
 use torc_core::model::outcome::Outcome;
-use torc_core::model::storage::{BootState, ReplicaState};
+use torc_core::model::storage::{BootState, ReplicaState, StoredHole};
 use torc_core::protocol::effect::{Input, Notice};
 use torc_core::protocol::work::Work;
 
@@ -206,7 +206,12 @@ fn a_disk_that_has_gone_back_in_time_lacks_more_than_its_stored_hole() {
     cluster.restart(node, boot);
     cluster.repair();
     cluster.run_for_ms(3_000);
-    assert!(cluster.disks[&node].holes.is_empty(), "another start would trust it");
+    // A first boot stores the mark of a wipe in its place.
+    let mut holes = cluster.disks[&node].holes.values();
+    assert!(
+        holes.all(|hole| hole.boot == StoredHole::WIPED),
+        "another start would trust it"
+    );
     cluster.disks.values_mut().for_each(|disk| disk.unreadable.clear());
     cluster.run_until(|cluster| cluster.nodes[&node].rebuilding().is_empty());
     assert!(cluster.disks_agree());
