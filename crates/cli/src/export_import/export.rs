@@ -157,14 +157,19 @@ pub fn run(args: &ExportArgs, session: &mut Session) -> Result<(), Failure> {
             Some(table) => {
                 let beside = if output.path().is_some() { path } else { None };
                 let schema = args.table.clone().or(beside.as_deref().map(tables::schema_beside));
-                // All tables share one snapshot, since a transaction may write several. If that fails, as it does if one
-                // table has lost a record, the others are saved one by one.
-                if let Some(directory) = directory.as_ref().filter(|_| all_tables.is_none()) {
+                // All tables share one snapshot, since a transaction may write several. If that fails, as it does if
+                // one table has lost a record, the others are saved one by one.
+                if let Some(directory) = &directory
+                    && all_tables.is_none()
+                {
                     let names = directory.settings.tables.values().map(String::as_str);
                     all_tables = Some(match Tables::fetch(TABLES_BUCKET, names, session, || count(0)) {
                         Err(why) if is_fatal(&why) => return Err(why),
                         fetched => fetched,
                     });
+                    if let Err(why) = tables::export::check_none_is_new(&directory.settings.tables, session) {
+                        missing.push((TABLES_BUCKET.to_owned(), why));
+                    }
                 }
                 let mut one_table = None;
                 let fetched = match &mut all_tables {
@@ -284,17 +289,18 @@ fn write_bucket(
         }
         BucketSource::Snapshot(mut snapshot) => {
             let mut untold = Some(snapshot.moment.revision);
-            // The line that must precede the first record, whose key has this revision.
-            let mut opening = |first: u64| {
+            // The line that must precede the first record, whose key has this revision; `None` if there is no record.
+            let mut opening = |first: Option<u64>| {
                 let revision = untold
                     .take()
-                    .filter(|revision| revision.saturating_sub(first) > UNTOLD_MAX);
+                    .filter(|revision| revision.saturating_sub(first.unwrap_or(0)) > UNTOLD_MAX);
                 has_revision_line |= revision.is_some();
-                revision.map(proof::revision_line).unwrap_or_default().into_bytes()
+                let line = revision.map(|revision| proof::revision_line(revision, first.is_some()));
+                line.unwrap_or_default().into_bytes()
             };
             snapshot.pieces(|pieces| {
                 let first = pieces.first().and_then(|(_, piece)| Piece::decode(piece));
-                let text = first.map(|first| opening(first.stamp)).unwrap_or_default();
+                let text = first.map(|first| opening(Some(first.stamp))).unwrap_or_default();
                 let items = pieces.iter().map(|(key, piece)| Item {
                     key: percent::encode(key),
                     sort: String::new(),
@@ -308,7 +314,7 @@ fn write_bucket(
                 // This fails if a signal has come, which ends the export.
                 formatters.discard()
             })?;
-            write(opening(0), Lines::new())?;
+            write(opening(None), Lines::new())?;
         }
     }
     let (last_line, sum) = prover.finish();

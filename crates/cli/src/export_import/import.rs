@@ -174,17 +174,17 @@ pub fn run(args: &ImportArgs, session: &mut Session) -> Result<(), Failure> {
         has_siblings: false,
         unfinished: Vec::new(),
     };
-    for source in &sources {
+    let sent = sources.iter().try_for_each(|source| {
         let target = Target {
             bucket: percent::encode(source.bucket.as_bytes()),
             origin: source.origin.clone(),
             w: args.w.clone(),
             is_old: Arc::default(),
         };
-        import.send(source, &target, session)?;
-    }
-    import.wait()?;
-    let sent = tables::import::send(&of_tables, session, |merged| import.count(merged));
+        import.send(source, &target, session)
+    });
+    let sent = (sent.and_then(|()| import.wait()))
+        .and_then(|()| tables::import::send(&of_tables, session, |merged| import.count(merged)));
     // Quotas come last, since they would refuse items. They come after a failure too: the next import finds the tables,
     // and leaves their settings alone.
     sent.and(tables::import::limit(&of_tables, tables_requests_max, session))?;
@@ -237,7 +237,9 @@ impl Import {
         let mut existing = None;
         let mut conversion = Conversion::new();
         while let Some(entry) = conversion.next(&mut reader).map_err(|flaw| self.broken_off(flaw))? {
-            if let Some(told) = reader.revision.filter(|_| !is_available) {
+            if let Some(told) = reader.revision
+                && !is_available
+            {
                 raiser.cover(told, &source.bucket, session)?;
             }
             if let folded @ 1.. = conversion.take_folded() {

@@ -251,9 +251,11 @@ impl<R: Read> Reader<R> {
     fn entry(&mut self, line: Line<'_>) -> Result<Option<Entry>, Failure> {
         // The export of an empty bucket is one line without a record, and so is a bucket's revision.
         if line.line == Some(0) && line.key.is_none() && line.record.is_none() {
-            let revision = line.check.as_deref().map(|revision| u64::from_str_radix(revision, 16));
-            let revision = revision.transpose().map_err(|_| self.bad("its `check` is no number"))?;
-            self.revision = self.revision.max(revision);
+            if let Some(check) = &line.check {
+                let revision = self.verifier.see_revision(check);
+                let revision = revision.ok_or_else(|| self.bad("its `check` does not fit: the line was changed"))?;
+                self.revision = self.revision.max(Some(revision));
+            }
             return self.verify(&line, None).map(|()| None);
         }
         let key = self.name("key", line.key.as_deref())?;

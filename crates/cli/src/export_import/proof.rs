@@ -14,8 +14,17 @@ pub const NO_RECORDS: &str = "{\"line\":0,\"end\":true}\n";
 
 /// A first line that tells a consistent bucket's revision. Earlier releases take it for the export of an empty bucket,
 /// and would refuse a field of another name.
-pub fn revision_line(revision: u64) -> String {
-    format!("{{\"line\":0,\"check\":\"{revision:016x}\",\"end\":true}}\n")
+pub fn revision_line(revision: u64, has_records: bool) -> String {
+    format!(
+        "{{\"line\":0,\"check\":\"{}\",\"end\":true}}\n",
+        revision_check(revision, has_records)
+    )
+}
+
+/// The revision in hex, and a hash of it and of whether records follow.
+fn revision_check(revision: u64, has_records: bool) -> String {
+    let hash = XxHash3_64::oneshot_with_seed(has_records.into(), &revision.to_be_bytes());
+    format!("{revision:016x}{hash:016x}")
 }
 
 /// The count of a file's records and the end of their hash chain. A manifest keeps one for each file.
@@ -111,9 +120,21 @@ pub struct Verifier {
     pub has_proof: bool,
     /// Some line had no proof.
     pub has_older_lines: bool,
+    /// The last line was a [`revision_line`] that announces records.
+    awaits_record: bool,
 }
 
 impl Verifier {
+    /// Takes the `check` of a [`revision_line`], and returns the revision. `None` if it was changed.
+    pub fn see_revision(&mut self, check: &str) -> Option<u64> {
+        let revision = u64::from_str_radix(check.get(..16)?, 16).ok()?;
+        let has_records = [false, true]
+            .into_iter()
+            .find(|has| revision_check(revision, *has) == check)?;
+        self.awaits_record |= has_records;
+        Some(revision)
+    }
+
     /// Takes the next line; it has no digest if it is [`NO_RECORDS`].
     ///
     /// # Errors
@@ -130,6 +151,7 @@ impl Verifier {
         if let Some(digest) = digest {
             sum.add(digest);
             self.sum.add(digest);
+            self.awaits_record = false;
         }
         let Some(line) = line else {
             self.has_older_lines = true;
@@ -156,6 +178,22 @@ impl Verifier {
     /// Why the export is incomplete.
     pub fn finish(&self) -> Result<(), String> {
         let cut = |open: Sum| Err(format!("it is cut short after record {}", open.records));
-        self.open.map_or(Ok(()), cut)
+        self.open.or(self.awaits_record.then(Sum::default)).map_or(Ok(()), cut)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_revision_line_shows_a_change_and_records_that_are_cut_off() {
+        for has_records in [false, true] {
+            let mut verifier = Verifier::default();
+            let check = revision_check(7, has_records);
+            assert_eq!(verifier.see_revision(&check.replacen('0', "1", 1)), None);
+            assert_eq!(verifier.see_revision(&check), Some(7));
+            assert_eq!(verifier.finish().is_err(), has_records);
+        }
     }
 }

@@ -312,7 +312,11 @@ fn checked(
         buckets: sources,
         tables,
         etcd,
-        tables_requests_max: then.and_then(|then| then.tables_requests_max.filter(|_| !now.may_have_tables)),
+        tables_requests_max: if now.may_have_tables {
+            None
+        } else {
+            then.and_then(|then| then.tables_requests_max)
+        },
     })
 }
 

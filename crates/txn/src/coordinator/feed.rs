@@ -301,9 +301,9 @@ async fn page(link: &Link, cursor: &Bytes, end: Option<Name>) -> Attempt {
         return Err(Refusal::Malformed);
     }
     let group = link.map().group_of(first);
-    let request = match end.filter(|_| link.state().context.has_release_0_6) {
-        Some(end) => Request::RecordsBefore { first, from, end },
-        None => Request::Records { first, from },
+    let request = match end {
+        Some(end) if link.state().context.has_release_0_6 => Request::RecordsBefore { first, from, end },
+        Some(_) | None => Request::Records { first, from },
     };
     match link.call(group, &request).await {
         Some(Reply::Page(mut page, end)) => {

@@ -19,7 +19,7 @@ use crate::mutants::{Mutant, active};
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Copier {
-    pub(super) kept_ms: u64,
+    kept_ms: u64,
     /// Where the feed is read next.
     next: Position,
     stage: Stage,
@@ -143,7 +143,9 @@ impl Copier {
                 records.retain(|record| record.position.revision <= mark.revision);
                 let mut closing = (next.revision > mark.revision).then(|| mark.clone());
                 self.next = next.min(Position::after(mark.revision));
-                if let Some((from, first)) = self.paused.take_if(|_| closing.is_some()) {
+                if closing.is_some()
+                    && let Some((from, first)) = self.paused.take()
+                {
                     self.stage = Stage::Pages(from, first);
                     closing = None;
                 }

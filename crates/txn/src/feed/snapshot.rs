@@ -101,9 +101,8 @@ impl Snapshot {
                 resumed_ms: now_ms,
             },
         };
-        snapshot.copier.kept_ms = SNAPSHOT_KEPT_MS;
         // The prefixes follow the feed, so an old state gets no page before it has caught up.
-        if now_ms.abs_diff(snapshot.resumed_ms) >= PAGES_MS || now_ms.abs_diff(snapshot.marked_ms) >= SNAPSHOT_KEPT_MS {
+        if now_ms.abs_diff(snapshot.resumed_ms) >= PAGES_MS {
             snapshot.copier.catch_up();
         }
         Some(snapshot)
@@ -121,6 +120,10 @@ impl Snapshot {
         selection: &dyn Selection,
         now_ms: u64,
     ) -> Result<(SnapshotPart, Option<Bytes>), Refusal> {
+        // Backups may keep the feed for much longer, and that history is not for clients.
+        if now_ms.abs_diff(self.marked_ms) > SNAPSHOT_KEPT_MS {
+            return Err(Refusal::TooOld { floor: 0 });
+        }
         let mut part = SnapshotPart::default();
         if self.copier.awaits_mark() {
             let mut moment = Moment::of(replies)?;

@@ -234,6 +234,9 @@ fn a_snapshot_outlasts_the_feeds_retention_unless_its_reader_pauses_for_that_lon
         memory.sweep();
     });
     assert!(matches!(paused, Err(Refusal::TooOld { .. })), "{paused:?}");
+    // Without a sweep the feed stays, as it does for backups. An old state must not read it.
+    let paused = snapshot(&mut memory, |memory| memory.pass(SNAPSHOT_KEPT_MS + 1));
+    assert!(matches!(paused, Err(Refusal::TooOld { .. })), "{paused:?}");
 }
 
 #[test]

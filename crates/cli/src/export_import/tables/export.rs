@@ -1,6 +1,6 @@
 //! The export of a table: its items from a snapshot, and then its schema file.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use serde_json::{Value, json};
@@ -35,6 +35,16 @@ pub fn all(session: &mut Session) -> Result<BTreeMap<String, String>, Failure> {
             None => return Ok(by_stem(names)),
         }
     }
+}
+
+/// Fails if there is a table beside those that were `listed`. A transaction may have moved items into it.
+pub fn check_none_is_new(listed: &BTreeMap<String, String>, session: &mut Session) -> Result<(), Failure> {
+    let listed = BTreeSet::from_iter(listed.values());
+    let new = all(session)?.into_values().find(|name| !listed.contains(name));
+    new.map_or(Ok(()), |name| {
+        let why = format!("the table '{name}' was created during the export, and has no file; export again");
+        Err(Failure::local("incomplete", why))
+    })
 }
 
 /// Chooses a file stem for each table. A name gets a hash if it is too long for a file, or differs from another only in

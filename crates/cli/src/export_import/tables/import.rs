@@ -79,7 +79,7 @@ pub fn create(source: &Source, session: &mut Session) -> Result<(), Failure> {
 pub fn limit(sources: &[Source], requests_max: Option<u64>, session: &mut Session) -> Result<(), Failure> {
     let created = sources.iter().filter(|source| source.existing.is_none());
     let own = created.filter_map(|source| Some((&*source.target.name, source.schema.as_ref()?.quota()?.clone())));
-    let shared = requests_max.filter(|_| !sources.is_empty());
+    let shared = if sources.is_empty() { None } else { requests_max };
     let quotas: Vec<(&str, Value)> = own
         .chain(shared.map(|max| ("", json!({ "requests_max": max }))))
         .collect();

@@ -182,7 +182,7 @@ fn every_row_is_routed_to_what_it_says() {
     let distinct: BTreeSet<&str> = endpoints.iter().copied().collect();
     assert_eq!(
         (distinct.len(), endpoints.len()),
-        (78, 78),
+        (80, 80),
         "each endpoint stands in the table once"
     );
 }
