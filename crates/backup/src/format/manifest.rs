@@ -41,8 +41,8 @@ pub struct Manifest {
     /// The id of the key with which the backup is encrypted.
     pub key: Option<String>,
     pub buckets: Vec<SavedBucket>,
-    /// The buckets that could not be saved whole, each with the reason. One that is in `buckets` too lacks only its lost
-    /// keys.
+    /// The buckets that could not be saved whole, each with the reason. One that is in `buckets` too lacks only its
+    /// lost keys.
     pub missing: BTreeMap<String, String>,
     /// The buckets that were read in one data centre alone, since no quorum of all their replicas answered.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

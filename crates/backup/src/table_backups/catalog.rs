@@ -159,9 +159,12 @@ impl<'a> Catalog<'a> {
         let archive = &self.worker.archive;
         let read = async {
             let manifest = archive.manifest(&found.path, false).await?;
-            let Some(chosen) = choose(&manifest).filter(|_| self.is_sound(&manifest)) else {
+            let Some(chosen) = choose(&manifest) else {
                 return Ok(None);
             };
+            if !self.is_sound(&manifest) {
+                return Ok(None);
+            }
             (archive.check_files(&manifest, &self.listing).await).map(|()| Some(chosen))
         };
         match read.await {

@@ -40,7 +40,8 @@ impl Catalog<'_> {
         let jobs = self.cluster.backups();
         let running = jobs.job.iter().map(|job| &*job.backup);
         let recent = running.chain(jobs.last_good.iter().map(|(id, _)| &**id));
-        for id in begun.into_iter().chain(recent.filter(|_| attempt.number > 1)) {
+        let of_earlier_attempts = (attempt.number > 1).then_some(recent).into_iter().flatten();
+        for id in begun.into_iter().chain(of_earlier_attempts) {
             if let Some(backup) = self.find(id, &request.table).await?
                 && backup.name.as_ref().is_some_and(|name| name.request == attempt.id)
             {
@@ -83,7 +84,14 @@ impl Catalog<'_> {
 
     /// The source of a restore to a point in time, and that point. A table that was deleted has no latest one.
     async fn source_at(&self, table: &NamedTable, at_ms: Option<u64>) -> Result<(SavedTable, u64)> {
-        if let Some(source) = self.live(&table.name).await?.filter(|source| table.is(source)) {
+        let live = self.live(&table.name).await?.filter(|source| table.is(source));
+        if let Some(at_ms) = at_ms
+            && live.as_ref().is_some_and(|live| at_ms < live.created_ms())
+            && let Some(predecessor) = self.last_known(table, at_ms).await?
+        {
+            return Ok((predecessor, at_ms));
+        }
+        if let Some(source) = live {
             let at_ms = RestoreSource::moment(&source, at_ms, self.window().await?)?;
             return Ok((source, at_ms));
         }

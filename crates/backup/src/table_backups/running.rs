@@ -18,7 +18,7 @@ pub fn being_restored(cluster: &Cluster) -> Option<SavedTable> {
 #[must_use]
 pub fn being_copied(cluster: &Cluster) -> Option<SavedTable> {
     let (job, plan) = running::<BackupPlan>(cluster, JobKind::Backup)?;
-    Some(plan.name.filter(|_| job.stage() <= 1)?.table)
+    (job.stage() <= 1).then_some(plan.name?.table)
 }
 
 /// The backup that CreateBackup has begun. It does not say when it expires.

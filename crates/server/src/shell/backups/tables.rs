@@ -12,6 +12,7 @@ use torc_backup::{Worker, save, save::unknown_job};
 use torc_core::base::features;
 use torc_core::base::time::Wall;
 use torc_core::cluster::Cluster;
+use torc_core::cluster::backups::{CANCELLED, JobKind};
 use torc_dynamodb::{
     Attempt, BackupCall, BackupReply, BackupRequest, ContinuousBackups, CreateBackup, Error, ErrorKind, RestoreTable,
     Result, Window,
@@ -31,6 +32,10 @@ use crate::shell::system::random::seed;
 const WAIT_MAX: Duration = Duration::from_secs(20);
 /// How long a request waits for a moment that is still ahead of this node's clock.
 const CLOCK_WAIT_MS_MAX: u64 = 2_000;
+/// The pause after any job, and after one that an operator has cancelled. The cluster runs one job at a time, so
+/// without it a table's admin could keep `torc restore` from ever beginning.
+const PAUSE_MS: u64 = 2_000;
+const PAUSE_AFTER_CANCEL_MS: u64 = 60_000;
 /// Each request that reads the target takes a thread, and any user may send some, so only four do at a time.
 static READERS: Semaphore = Semaphore::const_new(4);
 
@@ -135,7 +140,13 @@ async fn continuous_backups(shell: &Shell, request: &ContinuousBackups) -> Backu
         sleep(Duration::from_millis(window.earliest_ms - window.latest_ms)).await;
         window.latest_ms = window.earliest_ms;
     }
-    request.describe(shell.shared.config.backup.keep_days, window)
+    let settings = &shell.shared.config.backup;
+    // Without a schedule the feed lapses soon after the last backup, so no period is promised.
+    let window = window.map(|window| Window {
+        is_open: window.is_open && settings.every_hours > 0,
+        ..window
+    });
+    request.describe(settings.keep_days, window)
 }
 
 /// The moments that the tables can be restored to. With `opens`, it begins a backup unless they reach the present.
@@ -162,6 +173,11 @@ async fn run_job(
 ) -> Result<Option<BackupJob>> {
     let last_number = || cluster(shell).backups().last_number;
     let is_unchanged = || last_number() == seen.backups().last_number;
+    let pause = pause_left(seen, now_ms(shell));
+    if Instant::now() + pause > deadline {
+        return Err(busy());
+    }
+    sleep(pause).await;
     let mut own = None;
     if seen.backups().job.is_none() && is_unchanged() {
         match begin.await {
@@ -177,6 +193,20 @@ async fn run_job(
         return Err(busy());
     }
     Ok(own)
+}
+
+/// How long the operator still has the cluster's jobs to himself.
+fn pause_left(cluster: &Cluster, now_ms: u64) -> Duration {
+    let kinds = [JobKind::Backup, JobKind::Verification, JobKind::Restore];
+    let ended = kinds.into_iter().filter_map(|kind| cluster.backups().last(kind));
+    let left_ms = ended.map(|(job, error)| {
+        let pause_ms = match error.as_deref() {
+            Some(CANCELLED) => PAUSE_AFTER_CANCEL_MS,
+            _ => PAUSE_MS,
+        };
+        pause_ms.saturating_sub(now_ms.abs_diff(job.changed_ms))
+    });
+    Duration::from_millis(left_ms.max().unwrap_or(0))
 }
 
 async fn await_moment(shell: &Shell, at_ms: u64) {

@@ -210,7 +210,7 @@ fn every_moment_that_is_reported_can_be_restored_also_after_the_table_is_deleted
     set_recovery(node, "Sales", true);
     await_idle(node);
     let window = recovery(node, "Sales");
-    assert_eq!(window["RecoveryPeriodInDays"], 7);
+    assert!(window["RecoveryPeriodInDays"].is_null(), "there is no schedule");
     let earliest = &window["EarliestRestorableDateTime"];
     // Each write is dated after the moment before it.
     let put_later = |number| {
@@ -316,6 +316,13 @@ fn a_backup_that_runs_keeps_its_table_and_one_that_has_failed_is_not_shown() {
     let refused = refusal(node, "DeleteTable", json!({ "TableName": "Sales" }));
     assert_eq!(refused, "400 ResourceInUseException");
     run(&cluster, "backup cancel");
+    // The operator's next job must find the cluster idle.
+    let again = refusal(
+        node,
+        "CreateBackup",
+        json!({ "TableName": "Sales", "BackupName": "again" }),
+    );
+    assert_eq!(again, "400 LimitExceededException");
     assert_eq!(refusal(node, "DescribeBackup", named), "400 BackupNotFoundException");
     assert!(listed(node, json!({ "BackupType": "ALL" }), "BackupArn").is_empty());
 }
