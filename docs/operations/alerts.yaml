@@ -369,8 +369,8 @@ groups:
         for: 0m
         labels: { severity: page, finding: records_lost }
         annotations:
-          summary: "{{ $labels.instance }}: records are corrupt on the node's disk, and no other replica has a good copy{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
-          action: "The log names what is lost. Check the disks. Run `torc admin scrub --drop-lost` at each node that says so, then write the keys again or restore a backup."
+          summary: "{{ $labels.instance }}: records of the node are corrupt or gone, and no other replica has a good copy{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
+          action: "Check the disks, and note the ID of the last good backup. Run `torc admin scrub --drop-lost` at each node that says so, then write the keys again or restore that backup."
           manual: "docs/operations/recovery.md#lost-records"
       - alert: TorcScrubOverdue
         expr: torc_finding{finding="scrub_overdue"} > 0

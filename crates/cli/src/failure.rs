@@ -88,6 +88,8 @@ impl Failure {
         self.error["error"]
             .as_str()
             .is_some_and(|error| TEMPORARY.contains(&error))
+            // Lost keys stay unavailable until an operator acts.
+            && !self.message().contains("may be lost")
     }
 
     /// A request was sent, and no answer came.

@@ -73,19 +73,21 @@ pub(super) fn to_end(session: &mut Session, number: u64, notes: &[String]) -> Re
     Ok(())
 }
 
-/// Says so if the job has made a partial backup. Only a cluster in several data centres can.
+/// Says so if the job has made or verified a partial backup. A backup that is done can be partial only in several data
+/// centres.
 fn note_on_partial(job: &BackupJob, session: &mut Session) -> Option<String> {
     let nodes = session.cluster().ok()?.nodes;
-    if job.kind != BackupJobKind::Backup || nodes.iter().all(|node| node.dc == nodes[0].dc) {
+    let is_in_one_place = nodes.iter().all(|node| node.dc == nodes[0].dc);
+    if job.kind == BackupJobKind::Restore || (job.kind == BackupJobKind::Backup && is_in_one_place) {
         return None;
     }
     let all: BackupsView = session.read("/v1/backup/list").ok()?;
-    let backup = all
-        .backups
-        .into_iter()
-        .find(|backup| backup.own && backup.id == job.backup)?;
-    let buckets = backup.content?.partial.join(", ");
-    (!buckets.is_empty()).then(|| format!("The backup is partial: it has {buckets} as one data centre held them."))
+    let named = all.backups.into_iter().filter(|backup| backup.id == job.backup);
+    let content = named.max_by_key(|backup| backup.own)?.content?;
+    let missing = content.missing.iter().map(|(name, why)| format!("{name}: {why}"));
+    let local = (content.partial.iter()).map(|name| format!("it has {name} as one data centre held them"));
+    let gaps = Vec::from_iter(missing.chain(local)).join("; ");
+    (!gaps.is_empty()).then(|| format!("The backup is partial: {gaps}."))
 }
 
 /// A job's JSON, with the notes of its plan if there are any.

@@ -28,7 +28,7 @@ pub(super) fn list(config: &Path) -> Result<BackupsView, Failure> {
 }
 
 pub(super) fn verify(config: &Path, request: &Verification, session: &Session) -> Result<(), Failure> {
-    let (id, records, state) = at_target(config, async |archive| {
+    let (id, records, state, missing) = at_target(config, async |archive| {
         let found = archive
             .list()
             .await?
@@ -50,12 +50,16 @@ pub(super) fn verify(config: &Path, request: &Verification, session: &Session) -
                 } else {
                     format!("intact, but {}", manifest.gaps())
                 };
-                return verdict.map(|()| (found.id, records, state));
+                return verdict.map(|()| (found.id, records, state, manifest.missing.clone()));
             }
         }
     })?;
     let words = one_line(format!("The backup {id} is {state}: {records} records."));
-    session.tell(&json!({ "backup": id, "state": "done", "records": records }), &words);
+    let mut summary = json!({ "backup": id, "state": "done", "records": records });
+    if !missing.is_empty() {
+        summary["missing"] = json!(missing);
+    }
+    session.tell(&summary, &words);
     Ok(())
 }
 

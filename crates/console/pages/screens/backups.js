@@ -198,7 +198,9 @@ function stored(all) {
 /** @param {Backup} backup */
 function condition({ content, error, verified }) {
   if (content === null) return muted(error);
-  const missing = Object.keys(content.missing);
+  const missing = Object.keys(content.missing).map((name) =>
+    content.buckets.includes(name) ? `lost keys of ${name}` : name,
+  );
   if (missing.length > 0) return [badge("warn", "partial"), ` lacks ${missing.join(", ")}`];
   if (verified && content.partial) return [badge("warn", "partial"), ` has ${content.partial.join(", ")} of one site`];
   return verified ? badge("good", "verified") : [badge("warn", "not verified"), error && ` ${error}`];

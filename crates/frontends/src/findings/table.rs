@@ -264,9 +264,9 @@ table! {
         "If this lasts, the other replicas are down or corrupt too, or there are none. Bring the other nodes back.";
     RECORDS_LOST = "records_lost", Critical, Node, "operations/recovery.md#lost-records",
         alert "TorcRecordsLost" after "0m":
-        "records are corrupt on the node's disk, and no other replica has a good copy",
-        "The log names what is lost. Check the disks. Run `torc admin scrub --drop-lost` at each node that says so, \
-         then write the keys again or restore a backup.";
+        "records of the node are corrupt or gone, and no other replica has a good copy",
+        "Check the disks, and note the ID of the last good backup. Run `torc admin scrub --drop-lost` at each node \
+         that says so, then write the keys again or restore that backup.";
     SCRUB_OVERDUE = "scrub_overdue", Warning, Node, "operations/recovery.md#scrub",
         alert "TorcScrubOverdue" after "1h":
         "no scrub has finished at the node for a week",

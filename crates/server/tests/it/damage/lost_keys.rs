@@ -98,6 +98,7 @@ fn assert_backup_is_partial(cluster: &Cluster) {
     };
     let list = cluster[0].json("/v1/backup/list");
     let newest = list["backups"][0]["id"].as_str().expect("an ID");
+    assert!(err(&torc(cluster, &["backup", "verify", newest])).contains("is partial"));
     assert!(restore(newest, "partial-users").contains("is partial"));
     assert_eq!(unread(cluster, "partial-users", 404), lost);
     assert!(!restore("latest", "whole-users").contains("is partial"));
