@@ -66,6 +66,15 @@ impl<R: Read> Input<R> {
         }
     }
 
+    /// Fails if compressed strings have unpacked to too much, with one of this length.
+    pub(super) fn count_unpacked(&mut self, bytes: u64) -> Result<(), Damage> {
+        let left = self.unpacked_bytes_left.checked_sub(bytes);
+        let limit = self.string_bytes_max;
+        self.unpacked_bytes_left =
+            left.ok_or_else(|| self.refusal(format!("it unpacks to more than the limit of {limit} bytes")))?;
+        Ok(())
+    }
+
     pub(super) fn is_of_valkey(&self) -> bool {
         self.version >= VALKEY_VERSION_MIN
     }
@@ -142,10 +151,7 @@ impl<R: Read> Input<R> {
             0xc3 => {
                 let packed_bytes = self.length()?;
                 let bytes = self.length()?;
-                let left = self.unpacked_bytes_left.checked_sub(bytes);
-                let limit = self.string_bytes_max;
-                self.unpacked_bytes_left =
-                    left.ok_or_else(|| self.refusal(format!("it unpacks to more than the limit of {limit} bytes")))?;
+                self.count_unpacked(bytes)?;
                 let length = self.checked(bytes)?;
                 if bytes.max(packed_bytes) > self.held_bytes_max {
                     return self.skip_string(packed_bytes);

@@ -100,6 +100,7 @@ fn read_bitmap<E: From<Damage>>(input: &mut Input<impl Read>, take: Take<E>) -> 
     if input.excess.is_some() {
         return Ok(());
     }
+    input.count_unpacked(length)?;
     let value = bitmaps::unpack(&packed, length as usize).ok_or_else(|| input.damage("a bitmap is damaged"))?;
     take(Element::String {
         content_type: Bytes::new(),

@@ -191,7 +191,7 @@ fn an_append_only_folder_is_loaded_whole_and_once_or_not_at_all() {
     }
     write("a.1.incr.aof", &[b"#TS:1\r\n", &whole[..]].concat());
     done(&load());
-    assert!(err(&load()).contains("only in an empty one"));
+    assert!(err(&load()).contains("only where it has none"));
     let mut first = cluster[0].database(1);
     assert_eq!(first.call("GET n"), Reply::bulk("6"));
     assert_eq!(first.call("EXISTS s gone"), Reply::Integer(0));

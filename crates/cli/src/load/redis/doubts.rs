@@ -54,12 +54,22 @@ impl Doubts {
         let Some((name, keys)) = name_and_keys(words) else {
             return;
         };
+        let has = |option: &str| {
+            words
+                .iter()
+                .skip(3)
+                .any(|word| word.eq_ignore_ascii_case(option.as_bytes()))
+        };
         match (name, &keys[..]) {
+            // Whether these take effect in the copy depends on a key's existence, which may be in doubt too.
+            ("renamenx", _) => self.share(database, &keys),
+            ("set", _) if has("nx") || has("xx") => {}
+            ("copy" | "restore" | "restore-asking", _) if !has("replace") => self.share(database, &keys),
             ("flushdb", _) => self.0.retain(|(of, _), _| *of != database),
             ("del" | "unlink" | "set" | "setex" | "psetex" | "mset" | "restore" | "restore-asking", _) => {
                 keys.iter().for_each(|key| self.set(database, key, None));
             }
-            ("rename" | "renamenx", [from, to]) => {
+            ("rename", [from, to]) => {
                 let cause = self.0.remove(&(database, from.clone()));
                 self.set(database, to, cause);
             }
@@ -99,6 +109,10 @@ mod tests {
             ("ZUNIONSTORE a 1 c", ""),
             ("SORT c BY a STORE a", ""),
             ("RENAME c a", ""),
+            ("RENAMENX c a", "a c"),
+            ("SET a 1 NX", "a"),
+            ("COPY c a", "a c"),
+            ("COPY c a REPLACE", ""),
             ("MSET c 1 a 2", ""),
             ("FLUSHDB", ""),
         ] {

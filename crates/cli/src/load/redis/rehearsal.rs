@@ -27,6 +27,8 @@ const WORD_BYTES_MAX: usize = VALUE_BYTES_MAX_MAX as usize + (1 << 20);
 
 pub struct Rehearsal {
     buckets: BTreeMap<u64, Memory>,
+    /// For each bucket that refuses writes at a size limit: how many bytes the snapshot's further keys may have.
+    pub room_bytes: BTreeMap<u64, u64>,
     lua: Rc<dyn Interpreter>,
     /// Writes follow the snapshot.
     follows: bool,
@@ -40,6 +42,7 @@ impl Rehearsal {
     pub fn new(follows: bool) -> Self {
         Self {
             buckets: BTreeMap::new(),
+            room_bytes: BTreeMap::new(),
             lua: Rc::new(Lua::default()),
             follows,
             has_forgotten: false,
@@ -70,6 +73,17 @@ impl Rehearsal {
             return Reply::error(format!(
                 "TOOLARGE a word has {bytes} bytes, and may have {WORD_BYTES_MAX}"
             ));
+        }
+        if let Some(room_bytes) = self.room_bytes.get_mut(&database)
+            && let [name, key, piece] = &words[..]
+            && is(name, "torc.import")
+        {
+            if *room_bytes == 0 {
+                return Reply::error(
+                    "OOM the keys exceed the bucket's size limit; `torc bucket set --bytes-max` raises it",
+                );
+            }
+            *room_bytes = room_bytes.saturating_sub((key.len() + piece.len()) as u64);
         }
         let keeps_keys = self.follows && !self.has_forgotten;
         let first_piece = if keeps_keys { None } else { as_first_piece(words) };
@@ -134,6 +148,19 @@ fn as_first_piece(words: &Command) -> Option<Command> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn keys_beyond_the_size_limit_are_refused() {
+        let mut rehearsal = Rehearsal::new(false);
+        rehearsal.add(0, 1_000);
+        rehearsal.room_bytes.insert(0, 1_000);
+        let piece = Piece::of_string("".into(), vec![0; 600].into()).encode();
+        let replies = ["a", "b", "c"].map(|key| rehearsal.run(0, &command([&"TORC.IMPORT", &key, &piece])));
+        assert!(matches!(
+            replies,
+            [Reply::Integer(1), Reply::Integer(1), Reply::Error(_)]
+        ));
+    }
 
     #[test]
     fn keys_are_kept_for_later_writes_until_they_are_forgotten_but_limits_always_hold() {

@@ -239,11 +239,13 @@ impl<'a> Replay<'a> {
                 Some(open) => {
                     let name = name_of(&words);
                     let cause = format!("the write \"{}\" can't be repeated: {}", name.escape_ascii(), open.why);
-                    self.push(if open.is_unknown {
-                        command([&"DEL", &open.key])
+                    if open.is_unknown {
+                        // A sorted set stands in for the result, so that a later write can give it an expiry.
+                        self.push(command([&"DEL", &open.key]));
+                        self.push(command([&"ZADD", &open.key, &"0", &""]));
                     } else {
-                        words
-                    });
+                        self.push(words);
+                    }
                     self.doubts.set(self.database, &open.key, Some(Cause::from(cause)));
                 }
             }

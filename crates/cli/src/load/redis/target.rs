@@ -246,19 +246,29 @@ impl Target {
         if let Some(why) = self.refusal_to_load(database)? {
             return Err(Failure::local("refused", why));
         }
-        let setting = self.ask_node(database, &command([&"CONFIG", &"GET", &"proto-max-bulk-len"]))?;
-        if let Reply::Array(pair) = &setting
-            && let [_, Reply::Bulk(digits)] = &pair[..]
-            && let Some(value_bytes_max) = number::cursor(digits).and_then(|bytes| bytes.try_into().ok())
-            && let Some(rehearsal) = &mut self.rehearsal
-        {
-            rehearsal.add(database, value_bytes_max);
-            return Ok(Some(rehearsal));
+        let value_bytes_max = self.setting(database, "proto-max-bulk-len")?;
+        let bytes_max = self.setting(database, "maxmemory")?;
+        let evicts = self.setting(database, "maxmemory-policy")? != "noeviction";
+        let value_bytes_max = number::cursor(&value_bytes_max).and_then(|bytes| bytes.try_into().ok());
+        let Some((rehearsal, value_bytes_max)) = self.rehearsal.as_mut().zip(value_bytes_max) else {
+            return Err(Failure::local(
+                "bad_answer",
+                "the node does not tell its limit on values",
+            ));
+        };
+        rehearsal.add(database, value_bytes_max);
+        if !evicts && let Some(bytes_max @ 1..) = number::cursor(&bytes_max) {
+            rehearsal.room_bytes.insert(database, bytes_max);
         }
-        Err(Failure::local(
-            "bad_answer",
-            "the node does not tell its limit on values",
-        ))
+        Ok(Some(rehearsal))
+    }
+
+    /// What CONFIG GET tells of a database's bucket; empty if it does not know the name.
+    fn setting(&mut self, database: u64, name: &str) -> Result<Bytes, Failure> {
+        Ok(match self.ask_node(database, &command([&"CONFIG", &"GET", &name]))? {
+            Reply::Array(ref pair) if let [_, Reply::Bulk(value)] = &pair[..] => value.clone(),
+            _ => Bytes::new(),
+        })
     }
 
     /// Runs `work` in a database's bucket. It is retried after errors, so it must be idempotent.

@@ -120,7 +120,7 @@ fn slot(word: &[u8]) -> Option<u16> {
 /// What follows CLUSTER. The keys that a migration moves come as ordinary writes.
 fn cluster_write(words: &[Bytes]) -> Option<Effect> {
     match words {
-        [action, number, ..] if is(action, "flushslot") => slot(number).map(|at| Effect::FlushSlots(vec![at..=at])),
+        [action, number, ..] if is(action, "flushslot") => flush_of_ranges(&[number.clone(), number.clone()]),
         [action, step, rest @ ..] if is(action, "syncslots") && (is(step, "establish") || is(step, "finish")) => {
             Some(Effect::Import {
                 name: rest.iter().skip_while(|word| !is(word, "name")).nth(1)?.clone(),

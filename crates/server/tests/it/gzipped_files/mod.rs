@@ -65,7 +65,7 @@ fn load_takes_all_members_and_nothing_of_a_stream_that_is_cut_or_damaged() {
     refused(load(&gzip([&[b'a'; 257][..], b"ustar\0"].concat())), "tar archive");
     assert_eq!(cluster[0].database(1).call("DBSIZE"), Reply::Integer(0));
 
-    for output in load(&rows).iter().chain(&load(&gzip(RDB))) {
+    for output in load(&gzip(RDB)).iter().chain(&load(&rows)) {
         done(output);
     }
     for (key, value) in [("a", "1"), ("b", "2"), ("k", "v")] {
