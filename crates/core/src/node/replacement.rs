@@ -21,7 +21,7 @@ impl Node {
 
     /// Commits the page that was pulled, and begins the next. A place without outdated records is rebuilt as usual.
     pub(super) fn advance_replacement(&mut self) {
-        if let Some(changes) = self.replacement.take_changes(&self.site) {
+        if let Some(changes) = self.replacement.take_changes(&mut self.site) {
             self.local_replica.write_rebuilt(changes, &mut self.site);
         }
         if let Some(place) = self.replacement.writing()

@@ -212,7 +212,7 @@ impl Replacement {
     }
 
     /// The changes that replace the page, once they are known. They must be one commit.
-    pub(crate) fn take_changes(&mut self, site: &Site) -> Option<Vec<(RecordKey, Change)>> {
+    pub(crate) fn take_changes(&mut self, site: &mut Site) -> Option<Vec<(RecordKey, Change)>> {
         let page = self.page.as_mut().filter(|page| page.stage == Stage::Pulled)?;
         let range = &page.range;
         page.old.retain(|(key, _)| range.contains(key));
@@ -231,6 +231,7 @@ impl Replacement {
         page.stage = Stage::Writing;
         let gone = page.old.drain(..).filter(|(key, _)| !page.pulled.contains_key(key));
         let mut changes = Vec::from_iter(gone.map(|(key, hash)| (key, Change::Gc(hash))));
+        site.stats.quarantined_records += changes.len() as u64;
         let bytes: usize = page.pulled.values().map(|record| record.weight()).sum();
         let pulled = std::mem::take(&mut page.pulled).into_iter();
         changes.extend(pulled.map(|(key, record)| (key, Change::Merge(record))));
