@@ -151,7 +151,9 @@ impl Importing {
                 RoundState::Ready => {
                     let merged = round.merged();
                     let held = Held {
-                        unchecked: imported::overriding_heads(&self.records, |key| merged.record(key).cloned()),
+                        unchecked: imported::overriding_heads(&self.records, site.now.wall, |key| {
+                            merged.record(key).cloned()
+                        }),
                         merged,
                         emptied: Vec::new(),
                     };

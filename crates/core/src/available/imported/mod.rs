@@ -65,18 +65,24 @@ pub(crate) fn add_writers(records: &mut Records, lifetimes: &[Lifetime]) {
 }
 
 /// The heads of hashes and sets that override a record's value, type or expiry, unless they are emptied.
-pub(crate) fn overriding_heads(records: &Records, held: impl Fn(&RecordKey) -> Option<Arc<Record>>) -> Vec<RecordKey> {
+pub(crate) fn overriding_heads(
+    records: &Records,
+    wall: Wall,
+    held: impl Fn(&RecordKey) -> Option<Arc<Record>>,
+) -> Vec<RecordKey> {
     let overriding = |(key, record): &(RecordKey, Arc<Record>)| {
         let brought = record.as_lww()?;
         let name = key.with_sort_key(&[]);
         let head = held(&name)?;
         let head = head.as_lww()?;
+        // An expiry that has passed must stay, since it hides the fields that it has ended.
+        let has_later_expiry = head.expiry.timestamp > brought.timestamp && !head.is_expired(wall);
         let overrides = if key.is_field() {
             is_of_other_type(brought, head)
         } else {
             *key == name
                 && matches!(head.payload, Payload::HashHead | Payload::SetHead)
-                && head.timestamp.max(head.expiry.timestamp) > brought.timestamp
+                && (head.timestamp > brought.timestamp || has_later_expiry)
                 && (&head.payload, head.expires_at()) != (&brought.payload, brought.expires_at())
         };
         overrides.then_some(name)
