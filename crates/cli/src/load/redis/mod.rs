@@ -133,14 +133,16 @@ fn compare_saved(saved: &Saved, contents: &Contents, args: &LoadArgs, target: &m
         true => shard_file::owned_slots(&path, &contents.filled_slots),
         false => None,
     };
-    let is_of_shard = contents.is_of_shard || (!is_snapshot && shard_file::is_in_a_node(&path));
+    let replaces = target.existing == Existing::Replace;
+    let is_of_shard = contents.is_of_shard
+        || (!is_snapshot && shard_file::is_in_a_node(&path))
+        || (replaces && shard_file::leave_a_shards_gap(&contents.filled_slots));
     let has_unknown_slots = owned.is_none() && (is_of_shard || contents.databases.is_empty());
     let filled = (is_snapshot && is_of_shard).then(|| shard_file::ranges_of(&contents.filled_slots));
     let scope = Scope::find(&contents.databases, owned.or(filled), target)?;
     for text in &contents.libraries {
         libraries::check(text, scope.databases(), target)?;
     }
-    let replaces = target.existing == Existing::Replace;
     if !is_snapshot && !replaces {
         scope.check_empty(false, target)?;
         return Ok(scope);
