@@ -14,7 +14,7 @@ use torc_core::model::key::RecordKey;
 
 use crate::archive::access::Archive;
 use crate::archive::listing::{ListedFile, Listing};
-use crate::archive::retention::expired;
+use crate::archive::retention::{Retention, expired};
 use crate::error::Error;
 use crate::format::manifest::{Binary, Content, Manifest, SavedRange};
 use crate::format::sealing::{Keys, Unsealed};
@@ -77,7 +77,7 @@ fn a_file_that_unpacks_beyond_the_limit_is_refused() {
 
 /// The folders that retention deletes. `fulls` are the full backups of the cluster `c`: number, day, and whether it is
 /// verified.
-fn folders_that_go(fulls: &[(u32, u64, bool)], keep_days: u64, today: u64) -> Vec<String> {
+fn folders_that_go(fulls: &[(u32, u64, bool)], retention: Retention, today: u64) -> Vec<String> {
     let mut listing = Listing::default();
     for (number, day, is_verified) in fulls {
         let endings = ["-0.data", ".manifest", ".verified"]
@@ -94,7 +94,7 @@ fn folders_that_go(fulls: &[(u32, u64, bool)], keep_days: u64, today: u64) -> Ve
             );
         }
     }
-    let files = expired(&listing, "c", keep_days * DAY_MS, today * DAY_MS);
+    let files = expired(&listing, "c", retention, today * DAY_MS);
     assert!(
         files.is_sorted_by_key(|file| file.ends_with(".data")),
         "manifests go first"
@@ -106,17 +106,40 @@ fn folders_that_go(fulls: &[(u32, u64, bool)], keep_days: u64, today: u64) -> Ve
 }
 
 #[test]
+fn a_partial_backup_lets_only_partial_ones_expire() {
+    let backups = [
+        (1, 0, true),
+        (2, 7, true),
+        (3, 14, true),
+        (4, 21, false),
+        (5, 90, false),
+    ];
+    let retention = Retention {
+        spares_verified: true,
+        ..days(30)
+    };
+    assert_eq!(folders_that_go(&backups, retention, 90), ["c/T-4"]);
+}
+
+fn days(count: u64) -> Retention {
+    Retention {
+        keep_ms: count * DAY_MS,
+        spares_verified: false,
+    }
+}
+
+#[test]
 fn old_folders_go_but_for_the_two_newest_verified_ones_whatever_the_clocks_say() {
     let weekly = [(8, 0, true), (9, 7, true), (10, 14, true), (11, 40, true)];
-    assert_eq!(folders_that_go(&weekly, 30, 40), ["c/T-8", "c/T-9"]);
-    assert_eq!(folders_that_go(&weekly, 35, 40), ["c/T-8"]);
-    assert_eq!(folders_that_go(&weekly, 0, 40), [""; 0]);
+    assert_eq!(folders_that_go(&weekly, days(30), 40), ["c/T-8", "c/T-9"]);
+    assert_eq!(folders_that_go(&weekly, days(35), 40), ["c/T-8"]);
+    assert_eq!(folders_that_go(&weekly, days(0), 40), [""; 0]);
     // The node's clock is years ahead, or behind.
-    assert_eq!(folders_that_go(&weekly, 35, 4_000), ["c/T-8"]);
-    assert_eq!(folders_that_go(&weekly, 35, 1), [""; 0]);
+    assert_eq!(folders_that_go(&weekly, days(35), 4_000), ["c/T-8"]);
+    assert_eq!(folders_that_go(&weekly, days(35), 1), [""; 0]);
     // Backups have failed for longer than they are kept.
     let failing = [(1, 0, true), (2, 7, true), (3, 14, false), (4, 90, false)];
-    assert_eq!(folders_that_go(&failing, 30, 90), ["c/T-3"]);
+    assert_eq!(folders_that_go(&failing, days(30), 90), ["c/T-3"]);
 }
 
 #[tokio::test]
@@ -255,7 +278,7 @@ async fn a_wrong_checksum_marks_a_backup_as_damaged_so_that_retention_keeps_an_e
     std::fs::write(folder.join(&file.name), vec![0; file.bytes as usize]).unwrap();
     read().await.unwrap_err();
     assert!(folder.join("Z-3.damaged").exists());
-    archive.clean_up(CLUSTER, "Z-4", &[], DAY_MS, 9 * DAY_MS).await;
+    archive.clean_up(CLUSTER, "Z-4", &[], days(1), 9 * DAY_MS).await;
     let left = archive.list_cluster(CLUSTER).await.unwrap().backups();
     assert_eq!(
         Vec::from_iter(left.iter().map(|found| &*found.id)),
@@ -274,7 +297,7 @@ async fn partial_backups_push_no_whole_one_out() {
             archive.put_manifest(&manifest).await.unwrap();
         }
     }
-    archive.clean_up(CLUSTER, "Z-5", &[], DAY_MS, 9 * DAY_MS).await;
+    archive.clean_up(CLUSTER, "Z-5", &[], days(1), 9 * DAY_MS).await;
     let left = archive.list_cluster(CLUSTER).await.unwrap().backups();
     let left = Vec::from_iter(left.iter().map(|found| &*found.id));
     assert_eq!(left, ["Z-5", "Z-4", "Z-3", "Z-2"]);

@@ -182,7 +182,9 @@ impl TestNode {
             }
             StoreOp::PutMeta(_) | StoreOp::ChangeLog(_) => StoreReply::Done,
             StoreOp::ReadLog { .. } => unreachable!("no member lags"),
-            StoreOp::Scrub { .. } | StoreOp::Discard(_) => unreachable!("it is over before a scrub begins"),
+            StoreOp::Scrub { .. } | StoreOp::Discard(_) | StoreOp::MarkLost(_) => {
+                unreachable!("it is over before a scrub begins")
+            }
         }
     }
 }

@@ -249,7 +249,7 @@ impl FaultFreeCluster {
             StoreOp::HashRange(ask) => ask.reduce(StoreReply::Page(scan(disk, &ask.range, ask.records_max as usize))),
             StoreOp::ReadLog { .. } => StoreReply::Entries(Vec::new()),
             StoreOp::Scrub { .. } => StoreReply::Scrubbed(Scrubbed::default()),
-            StoreOp::Discard(_) => StoreReply::Done,
+            StoreOp::Discard(_) | StoreOp::MarkLost(_) => StoreReply::Done,
         }
     }
 }

@@ -28,6 +28,8 @@ planted_bugs! {
     WatchRepeatsEntries: Run("consistent"),
     /// A backup has only its pages, without the feed of the time that they took.
     BackupEndsAtFirstMark: Run("consistent"),
+    /// A copy takes a page that lacks lost records for whole.
+    LossUnreported: Scenario("losses::a_lost_record_is_transferred"),
     /// Watchers can read what only a backup has kept in the feed.
     BackupOpensHistory: Scenario("watches::a_backup_lets_watchers_read_no_more_than_before"),
     /// A restore's batch is written again after later ones.

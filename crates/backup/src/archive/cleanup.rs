@@ -12,7 +12,7 @@ use tokio::time::Instant;
 
 use crate::archive::access::Archive;
 use crate::archive::listing::Listing;
-use crate::archive::retention;
+use crate::archive::retention::{self, Retention};
 use crate::error::{Error, Result};
 use crate::format::names::{self, number_in};
 use crate::targets::request::RequestError;
@@ -63,14 +63,14 @@ impl Archive {
         self.client.remove_empty_folders(cluster, number).await;
     }
 
-    /// Deletes unfinished and expired backups, once the backup with this ID is verified. A `keep_ms` of 0 expires none.
+    /// Deletes unfinished and expired backups, once the backup with this ID has been read back.
     /// `suspects` are the IDs of backups in which a job may have met damage.
-    pub(crate) async fn clean_up(&self, cluster: &str, id: &str, suspects: &[&str], keep_ms: u64, now_ms: u64) {
+    pub(crate) async fn clean_up(&self, cluster: &str, id: &str, suspects: &[&str], retention: Retention, now_ms: u64) {
         let clean = async {
             let listing = self.list_cluster(cluster).await?;
             let unfinished = self.unfinished(&listing, number_in(id)).await?;
             let discarded = self.delete_all(unfinished.clone()).await;
-            let mut expired = retention::expired(&listing, cluster, keep_ms, now_ms);
+            let mut expired = retention::expired(&listing, cluster, retention, now_ms);
             if !expired.is_empty() {
                 let kept = self.newest_intact(&listing, suspects).await?;
                 expired.retain(|path| !kept.contains(names::parent(path)));
@@ -79,7 +79,7 @@ impl Archive {
             let deleted = self.delete_all(BTreeSet::from_iter(expired)).await;
             discarded.and(deleted)?;
             match listing.unreadable().next() {
-                Some((folder, why)) if keep_ms > 0 => {
+                Some((folder, why)) if retention.keep_ms > 0 => {
                     Err(Error::Target(format!("can't list {folder} at {}: {why}", self.name)))
                 }
                 _ => Ok(()),

@@ -10,10 +10,19 @@ use crate::format::names::number_in;
 /// This many of the newest verified full backups are kept, however old they are.
 pub(super) const FULLS_KEPT: usize = 2;
 
+#[derive(Clone, Copy)]
+pub(crate) struct Retention {
+    /// How long backups are kept; 0 keeps them for ever.
+    pub keep_ms: u64,
+    /// The new backup is not whole, so it lets only those folders expire in which no backup is verified.
+    pub spares_verified: bool,
+}
+
 /// The files to delete. A folder of this cluster expires when all its files are older than `keep_ms`, both by this
 /// node's clock and by the target's, which is read from the cluster's newest file. Manifests (the lists of a backup's
 /// files) come first in the result, so that none ever names a missing file.
-pub(crate) fn expired<'a>(listing: &'a Listing, cluster: &str, keep_ms: u64, now_ms: u64) -> Vec<&'a str> {
+pub(crate) fn expired<'a>(listing: &'a Listing, cluster: &str, retention: Retention, now_ms: u64) -> Vec<&'a str> {
+    let keep_ms = retention.keep_ms;
     let mut folders = BTreeMap::<&str, Vec<(&str, u64)>>::new();
     for (path, file) in &listing.files {
         if let [own, full, _] = Vec::from_iter(path.split('/'))[..]
@@ -30,6 +39,9 @@ pub(crate) fn expired<'a>(listing: &'a Listing, cluster: &str, keep_ms: u64, now
     kept.truncate(FULLS_KEPT);
     let is_old = |files: &[(&str, u64)]| newest_ms(files).saturating_add(keep_ms) < now_ms.min(target_ms);
     folders.retain(|full, files| keep_ms > 0 && is_old(files) && !kept.contains(full));
+    if retention.spares_verified {
+        folders.retain(|_, files| !files.iter().any(|(path, _)| path.ends_with(".verified")));
+    }
     let mut files = Vec::from_iter(folders.values().flatten().map(|(path, _)| *path));
     files.sort_by_key(|path| path.ends_with(".data"));
     files

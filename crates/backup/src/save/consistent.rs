@@ -14,13 +14,26 @@ use crate::save::definitions;
 use crate::save::destination::Destination;
 use crate::task::backup_points;
 use crate::task::record_files::RecordWriter;
-use crate::task::worker::refused;
+use crate::task::worker::{UNREADABLE, refused};
 
-pub(super) async fn save(to: &Destination<'_>, bucket: BucketId, feed_ms: u64) -> Result<SavedGroup> {
+/// What was saved of a bucket.
+pub(super) struct GroupCopy {
+    pub files: SavedGroup,
+    /// Some of its records are lost, and were left out.
+    pub has_lost: bool,
+}
+
+pub(super) async fn save(to: &Destination<'_>, bucket: BucketId, feed_ms: u64) -> Result<GroupCopy> {
     if let Some(base) = to.base.and_then(|base| base.bucket(bucket.0)?.group()) {
         match copy(to, bucket, feed_ms, Some(base)).await {
             Err(Error::FeedExpired) => {
                 tracing::info!(bucket = bucket.0, "the feed has lapsed, so the bucket is copied whole")
+            }
+            Err(Error::Unavailable(why)) if why == UNREADABLE => {
+                tracing::warn!(
+                    bucket = bucket.0,
+                    "the feed can't be read, so the bucket is copied whole"
+                )
             }
             other => return other,
         }
@@ -29,7 +42,7 @@ pub(super) async fn save(to: &Destination<'_>, bucket: BucketId, feed_ms: u64) -
 }
 
 /// Saves the feed since `base`; without a base, saves all records first.
-async fn copy(to: &Destination<'_>, bucket: BucketId, feed_ms: u64, base: Option<&SavedGroup>) -> Result<SavedGroup> {
+async fn copy(to: &Destination<'_>, bucket: BucketId, feed_ms: u64, base: Option<&SavedGroup>) -> Result<GroupCopy> {
     let mut copier = base.map_or(Copier::whole(feed_ms), |base| {
         Copier::after(base.last.revision, feed_ms)
     });
@@ -41,6 +54,7 @@ async fn copy(to: &Destination<'_>, bucket: BucketId, feed_ms: u64, base: Option
     if bucket == TABLES_BUCKET_ID {
         tables = Some(definitions::of(to, &saved).await?);
     }
+    let mut has_lost = false;
     loop {
         let replies;
         // The request for the backup point goes through `backup_points::take`, which also dates it by this node's
@@ -54,8 +68,9 @@ async fn copy(to: &Destination<'_>, bucket: BucketId, feed_ms: u64, base: Option
         if let Some(keys) = copier.keys().filter(|keys| *keys > 0) {
             to.worker.progress().records_expected = Some(keys);
         }
+        has_lost |= matches!(copied, Copied::PartialPage(_));
         match copied {
-            Copied::Page(records) => {
+            Copied::Page(records) | Copied::PartialPage(records) => {
                 for (name, value) in &records {
                     pages.push(name, Some(value)).await?;
                     if let Some(tables) = &mut tables {
@@ -87,5 +102,5 @@ async fn copy(to: &Destination<'_>, bucket: BucketId, feed_ms: u64, base: Option
     saved.first = base.map_or(&saved.last, |base| &base.first).clone();
     saved.tables = schemas.0.into_keys().collect();
     saved.definitions = tables;
-    Ok(saved)
+    Ok(GroupCopy { files: saved, has_lost })
 }

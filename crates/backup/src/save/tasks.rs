@@ -10,9 +10,10 @@ use serde::{Deserialize, Serialize};
 use torc_core::base::features;
 use torc_core::base::id::BucketId;
 use torc_core::cluster::Cluster;
-use torc_core::cluster::backups::{Job, JobKind, Task};
+use torc_core::cluster::backups::{Job, JobKind, LOSS_REMAINS, Task};
 use torc_core::model::quorum::QuorumSize;
 
+use crate::archive::retention::Retention;
 use crate::error::{Error, Result, unknown_job};
 use crate::format::manifest::{
     Binary, Content, LOST_KEYS, Manifest, RANGES, SavedBucket, SavedFile, SavedGroup, SavedRange,
@@ -127,7 +128,10 @@ impl BackupPlan {
                         index.ranges.insert(id, copy.files);
                     })
                 }
-                _ => (consistent::save(to, bucket.id, self.feed_ms).await).map(|it| drop(index.groups.insert(id, it))),
+                _ => consistent::save(to, bucket.id, self.feed_ms).await.map(|copy| {
+                    index.lost.extend(copy.has_lost.then_some(id));
+                    index.groups.insert(id, copy.files);
+                }),
             };
             match saved {
                 Ok(()) | Err(Error::Dropped) => {}
@@ -226,17 +230,28 @@ impl BackupPlan {
         let stem = format!("{}/{}", to.folder, to.id);
         let manifest = archive.manifest(&format!("{stem}.manifest"), false).await?;
         verify(to.worker, &manifest, true).await?;
-        if !manifest.missing.is_empty() {
+        let lacks_only_lost_keys = manifest.missing.values().all(|why| why == LOST_KEYS);
+        if !lacks_only_lost_keys {
             return Err(Error::Refused(format!("the backup is {}", manifest.gaps())));
         }
+        if manifest.missing.is_empty() {
+            archive
+                .put(&format!("{stem}.verified"), Bytes::from_static(b"verified\n"))
+                .await?;
+        }
+        let retention = Retention {
+            keep_ms: self.keep_ms,
+            spares_verified: !manifest.missing.is_empty() || !manifest.partial.is_empty(),
+        };
         archive
-            .put(&format!("{stem}.verified"), Bytes::from_static(b"verified\n"))
-            .await?;
-        // Only a whole backup lets older ones expire.
-        let keep_ms = if manifest.partial.is_empty() { self.keep_ms } else { 0 };
-        archive
-            .clean_up(&folder_of(cluster), to.id, &suspects(cluster), keep_ms, now_ms)
+            .clean_up(&folder_of(cluster), to.id, &suspects(cluster), retention, now_ms)
             .await;
+        if !manifest.missing.is_empty() {
+            return Err(Error::Refused(format!(
+                "the backup is {}{LOSS_REMAINS}",
+                manifest.gaps()
+            )));
+        }
         Ok(())
     }
 }

@@ -363,6 +363,10 @@ torc_txn::planted_bugs! {
     HoleEndsEarly: Scenario("damage::a_damaged_file_ends_with_the_record"),
     /// The keys of a range that all replicas have lost read as absent.
     LostRangeReadsAsAbsent: Scenario("losses::a_block_is_corrupt_at_all_replicas"),
+    /// A snapshot transfer leaves a lost record out, so that it reads as absent at the member that pulls.
+    LostRecordLeftOut: Scenario("losses::a_lost_record_is_transferred"),
+    /// The keys of a partition whose replicas were all removed read as absent.
+    RemovedReplicasLoseNothing: Scenario("losses::all_replicas_are_removed"),
     /// A restart forgets the lost ranges.
     LostRangeUnsaved: Scenario("losses::a_block_is_corrupt_at_all_replicas"),
     /// A restart forgets that a replica which is being rebuilt was wiped.

@@ -136,6 +136,8 @@ pub enum StoreOp {
     },
     /// Write the records of committed entries, like a `Buffered` commit whose records are cold.
     Apply(Apply),
+    /// Make these records of a disk bucket read as damaged until they are written again, like a `Buffered` commit.
+    MarkLost(Vec<RecordKey>),
     /// Persist a small piece of node metadata (answered once durable, except [`Meta::ClockMark`]).
     PutMeta(Meta),
     /// Change the log of a group, all of it or nothing (answered once durable).
@@ -401,7 +403,7 @@ pub enum StoreReply {
     Record(Option<Arc<Record>>),
     /// The reply to `Scan`, `Summarize` and `HashRange`.
     Page(ScanPage),
-    /// The reply to `Commit`, `Apply`, `PutMeta`, `ChangeLog` and `Discard`: applied or durable, as was asked.
+    /// The reply to `Commit`, `Apply`, `MarkLost`, `PutMeta`, `ChangeLog` and `Discard`: applied or durable, as was asked.
     Done,
     /// The reply to `ReadLog`: the entries, up to the first one that is gone.
     Entries(Vec<Bytes>),

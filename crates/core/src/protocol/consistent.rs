@@ -98,6 +98,9 @@ pub enum GroupMessage {
     TimeRequest,
     /// The reply to `TimeRequest`.
     TimeReport(TimeReport),
+    /// Like `Compared`, with the names of the page's records that no voter has a good copy of. Needs
+    /// [`RELEASE_0_6`](crate::base::features::RELEASE_0_6).
+    PulledWithLoss(u64, Pulled, Bytes, Vec<Bytes>),
 }
 
 /// The group's time, by which its keys expire: the sum of two parts. Unless `outage_ms` and `timeline` are 0, it needs
@@ -262,7 +265,9 @@ impl ConsistentMessage {
             GroupMessage::Quiesce(..) | GroupMessage::TimeRequest | GroupMessage::TimeReport(_) => Urgency::Control,
             GroupMessage::Calls(_) | GroupMessage::Answers(_) | GroupMessage::Cancel(_) => Urgency::Client,
             GroupMessage::Pull(_) | GroupMessage::Pulled(..) => Urgency::Background,
-            GroupMessage::Compare(..) | GroupMessage::Compared(..) => Urgency::Background,
+            GroupMessage::Compare(..) | GroupMessage::Compared(..) | GroupMessage::PulledWithLoss(..) => {
+                Urgency::Background
+            }
         }
     }
 }
@@ -303,6 +308,7 @@ enums! {
         11 Quiesce { 0 era 1 last }
         12 TimeRequest {}
         13 TimeReport { 0 report }
+        14 PulledWithLoss { 0 nonce 1 page 2 bits 3 lost }
     }
     Estimate { 1 Known { 0 time_ms } 2 Unknown {} 3 Pending {} }
     Answer { 1 Done { 0 replies } 2 TimedOut { 0 replies } 3 Redirected { 0 redirect } }

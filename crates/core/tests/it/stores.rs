@@ -3,7 +3,7 @@
 use torc_core::base::id::{NodeId, Token};
 use torc_core::consistent::records;
 use torc_core::model::bucket::StorageClass;
-use torc_core::model::causality::codec;
+use torc_core::model::causality::{Record, codec};
 use torc_core::model::storage::{Meta, StoreError, StoreOp, StoreReply};
 use torc_core::protocol::effect::Input;
 
@@ -100,6 +100,14 @@ impl Cluster {
                         Some(record) => disk.records.insert(write.key, record),
                         None => disk.records.remove(&write.key),
                     };
+                }
+                StoreReply::Done
+            }
+            StoreOp::MarkLost(keys) => {
+                for key in keys {
+                    disk.records
+                        .insert(key.clone(), Record::plain(codec::LOST.into()).into());
+                    disk.damaged.insert(key);
                 }
                 StoreReply::Done
             }

@@ -4,14 +4,17 @@
 use bytes::Bytes;
 use torc_core::base::id::BucketId;
 use torc_core::model::bucket::{Bucket, Conflict};
-use torc_core::model::command::{Command, Keys, KeysStart, KeysWant, Options, Target, ViewKey};
+use torc_core::model::command::{Call, Command, Keys, KeysStart, KeysWant, Options, Target, ViewKey};
 use torc_core::model::key::RecordKey;
 use torc_core::model::keyspace::{Position, Update, Want};
 use torc_core::model::outcome::{Cause, Outcome};
 use torc_core::model::quorum::QuorumSize::{All, One};
 use torc_core::protocol::effect::Input;
+use torc_redis::Reply;
+use torc_txn::feed::{Copied, Copier};
 
 use crate::scenarios::fixture::{A, B, BUCKET, EVER_US, Fixture, SOURCE, TARGET};
+use crate::scenarios::split_bucket::STRONG;
 use crate::setup::releases::ReleasePlan;
 use crate::world::lifecycle::Death;
 
@@ -39,6 +42,20 @@ pub(crate) fn a_block_is_corrupt_at_all_replicas(seed: u64) {
         fixture.world.step(host, Input::DropLost);
     }
     assert!(fixture.get(A, All, &[]).is_empty());
+}
+
+/// The nodes that take over from removed ones have nobody to read, and must not call the partition empty.
+pub(crate) fn all_replicas_are_removed(seed: u64) {
+    let mut fixture = with_replicas(seed, &[A, B], Conflict::Siblings);
+    fixture.put(A, "v", All, &[]);
+    fixture.is_strict = false;
+    [A, B].into_iter().for_each(|host| fixture.lose(host));
+    fixture.move_to(&[SOURCE, TARGET]);
+    assert!(is_lost(fixture.ask(SOURCE, fixture.to_read(All), &[])));
+    for host in [SOURCE, TARGET] {
+        fixture.world.step(host, Input::DropLost);
+    }
+    assert!(fixture.get(SOURCE, All, &[]).is_empty());
 }
 
 /// A replica that restarts while it waits for the other must still know that it has nothing.
@@ -123,6 +140,75 @@ pub(crate) fn an_old_disk_waits_for_its_replacement(seed: u64) {
     fixture.start(SOURCE);
     fixture.until(|fixture| fixture.node(SOURCE).rebuilding().is_empty());
     assert_eq!(fixture.get(SOURCE, All, &[]), ["next"]);
+}
+
+/// A record of a consistent bucket is corrupt at all voters. A member that gets all records anew must not take it for
+/// absent, and a copy of the bucket has the other records.
+pub(crate) fn a_lost_record_is_transferred(seed: u64) {
+    let bucket = Bucket::consistent(STRONG, "strong");
+    let mut fixture = Fixture::with_setup(seed, 3, bucket, |setup| setup.releases = ReleasePlan::PRESENT);
+    for host in &mut fixture.world.hosts {
+        host.node.iter_mut().for_each(|node| node.set_log_bytes_max(0));
+    }
+    fixture.run_line(0, "MSET lost v kept v");
+    for _ in 0..10 {
+        fixture.run_line(0, "INCR n");
+        fixture.pass_ms(500);
+    }
+    let mut names = fixture.world.hosts[0].disk.applied().keys();
+    let name = names
+        .find(|name| name.as_bytes().ends_with(b"lost"))
+        .expect("it is stored")
+        .clone();
+    for host in 0..3 {
+        let disk = &mut fixture.world.hosts[host].disk;
+        disk.sync_in_background();
+        assert!(disk.flip_bit(&name));
+        fixture.world.scrub(host);
+    }
+    fixture.until(|fixture| (0..3).all(|host| fixture.node(host).lost_records() == 1));
+
+    fixture.world.kill(2, Death::Wipe, EVER_US);
+    fixture.start(2);
+    fixture.until(|fixture| fixture.node(2).groups()[0].copy.is_some_and(|copy| copy.is_caught_up));
+    fixture.pass_ms(3_000);
+    for _ in 0..2 {
+        assert_eq!(fixture.run_line(2, "GET kept"), Reply::Bulk("v".into()));
+        assert!(fixture.world.hosts[2].disk.is_damaged(&name));
+        let reply = fixture.reply_within(20_000, 2, "GET lost");
+        assert!(!matches!(reply, Some(Reply::Nil | Reply::Bulk(_))), "{reply:?}");
+        fixture.kill(2);
+        fixture.start(2);
+    }
+
+    let mut copier = Copier::whole(60_000);
+    let mut partial = Vec::new();
+    loop {
+        let call = Call {
+            bucket: STRONG,
+            job: copier.job(),
+            wait_ms: 0,
+            options: Options::default(),
+        };
+        let Outcome::Replies(replies, _) = fixture.outcome_of(0, Command::Call(call)) else {
+            continue;
+        };
+        match copier.on_replies(&replies) {
+            Ok(Copied::PartialPage(records)) => partial.extend(records),
+            Ok(Copied::Feed(_, Some(_))) => break,
+            Ok(_) => {}
+            Err(_) => fixture.pass_ms(1_000),
+        }
+    }
+    assert!(!partial.is_empty() && !partial.iter().any(|(name, _)| name.ends_with(b"lost")));
+
+    for host in 0..3 {
+        fixture.world.scrub(host);
+    }
+    fixture.until(|fixture| (0..3).all(|host| fixture.node(host).lost_records() == 1));
+    (0..3).for_each(|host| fixture.world.step(host, Input::DropLost));
+    fixture.until(|fixture| (0..3).all(|host| fixture.node(host).losses() == 0));
+    assert_eq!(fixture.run_line(2, "GET lost"), Reply::Nil);
 }
 
 /// Lost ranges are stored only once the present release is in force.

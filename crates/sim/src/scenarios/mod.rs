@@ -174,6 +174,8 @@ const SCENARIOS: &[(&str, Scenario)] = named![
     losses::a_block_is_corrupt_at_all_replicas,
     losses::a_field_is_corrupt_at_all_replicas,
     losses::a_lost_key_is_deleted,
+    losses::a_lost_record_is_transferred,
+    losses::all_replicas_are_removed,
     losses::all_replicas_are_wiped_and_one_restarts,
     losses::an_old_disk_waits_for_its_replacement,
     machines::each_machine_crashes,

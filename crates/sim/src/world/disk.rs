@@ -25,7 +25,7 @@ use torc_core::model::storage::{
 };
 
 use crate::rng::Rng;
-use crate::world::image::{Entry, Hints, Image, Records, put};
+use crate::world::image::{Entry, Hints, Image, Records, is_lost, lost_write, put};
 
 /// How syncs go.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -180,6 +180,7 @@ impl Disk {
                 (Entry::Writes(writes), on_disk && durability == Durability::Synced)
             }
             StoreOp::Apply(apply) => return self.ask(token, records::commit_of(&apply)),
+            StoreOp::MarkLost(keys) => (Entry::Writes(keys.into_iter().map(lost_write).collect()), false),
             StoreOp::PutMeta(meta) => (Entry::Meta(meta), true),
             StoreOp::ChangeLog(change) => (Entry::Log(change), true),
             StoreOp::Get { .. }
@@ -523,6 +524,10 @@ impl Disk {
             let was_damaged = write.class == StorageClass::Disk && self.damaged.remove(&write.key);
             let before = if was_damaged { None } else { before };
             match &write.record {
+                Some(after) if is_lost(after) => {
+                    self.was_damaged = true;
+                    self.damaged.insert(write.key.clone());
+                }
                 Some(after) => batch.changed.push(Changed {
                     key: write.key.clone(),
                     before,
@@ -599,6 +604,8 @@ impl Disk {
         self.is_busy = false;
         self.memory.clear();
         self.applied = self.durable.records.clone();
+        let lost = self.applied.iter().filter(|(_, record)| is_lost(record));
+        self.damaged.extend(lost.map(|(key, _)| key.clone()));
         self.believed = self.durable.records.clone();
         self.hints = self.durable.hints.clone();
         let hints = self.hints.iter();

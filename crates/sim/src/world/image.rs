@@ -5,8 +5,9 @@ use std::sync::Arc;
 
 use torc_core::base::id::{BucketId, GroupId, NodeId, PartitionId, Place};
 use torc_core::base::time::Hlc;
+use torc_core::consistent::records;
 use torc_core::model::bucket::StorageClass;
-use torc_core::model::causality::Record;
+use torc_core::model::causality::{Record, codec};
 use torc_core::model::key::RecordKey;
 use torc_core::model::loss::LostRanges;
 use torc_core::model::storage::{
@@ -114,6 +115,19 @@ impl Image {
             Entry::Marker(marker) => self.marker = *marker,
         }
     }
+}
+
+/// The write by which a disk marks a record as lost.
+pub(super) fn lost_write(key: RecordKey) -> Write {
+    Write {
+        key,
+        record: Some(Arc::new(Record::plain(codec::LOST.into()))),
+        class: StorageClass::Disk,
+    }
+}
+
+pub(super) fn is_lost(record: &Record) -> bool {
+    records::value_of(record) == codec::LOST
 }
 
 /// Writes or removes a record, and returns the previous one.

@@ -335,6 +335,7 @@ impl World {
                         | StoreOp::Scrub { .. }
                         | StoreOp::Commit { .. }
                         | StoreOp::Apply(_)
+                        | StoreOp::MarkLost(_)
                         | StoreOp::PutMeta(_)
                         | StoreOp::ChangeLog(_) => self.hosts[host].disk.read(&op),
                     };

@@ -35,7 +35,11 @@ impl World {
                 let at = self.now_us + self.rng.below(self.setup.disk.read_us_max + 1);
                 self.schedule(at, Event::Read { host, boot, token, op });
             }
-            StoreOp::Commit { .. } | StoreOp::Apply(_) | StoreOp::PutMeta(_) | StoreOp::ChangeLog(_) => {
+            StoreOp::Commit { .. }
+            | StoreOp::Apply(_)
+            | StoreOp::MarkLost(_)
+            | StoreOp::PutMeta(_)
+            | StoreOp::ChangeLog(_) => {
                 self.check_previous_format(host, &op);
                 if self.setup.load.reads_first > 0 {
                     self.note_asked(&op);
@@ -75,6 +79,7 @@ impl World {
             StoreOp::Discard(_)
             | StoreOp::Commit { .. }
             | StoreOp::Apply(_)
+            | StoreOp::MarkLost(_)
             | StoreOp::PutMeta(_)
             | StoreOp::ChangeLog(_) => false,
         };
@@ -138,6 +143,7 @@ fn records_of(op: &StoreOp) -> Vec<(&RecordKey, &Arc<Record>)> {
         StoreOp::PutMeta(Meta::Hint(hint)) => vec![(&hint.key, &hint.record)],
         StoreOp::PutMeta(_)
         | StoreOp::Apply(_)
+        | StoreOp::MarkLost(_)
         | StoreOp::ChangeLog(_)
         | StoreOp::Get { .. }
         | StoreOp::Scan { .. }

@@ -162,6 +162,10 @@ impl Store {
                 self.apply(token, &apply);
                 None
             }
+            StoreOp::MarkLost(keys) => {
+                self.mark_lost(token, &keys);
+                None
+            }
             StoreOp::PutMeta(meta) => {
                 let fact = metadata::stored(&meta);
                 // The clock's high-water mark needs no sync of its own: it becomes durable with the next commit that
@@ -309,6 +313,19 @@ impl Store {
             }
         });
         None
+    }
+
+    fn mark_lost(&mut self, token: Token, keys: &[RecordKey]) {
+        self.unindexed.on_queued(token);
+        self.shared.queue.push(token, false, |batch| {
+            for key in keys {
+                batch.store(key.as_bytes(), |stored| stored.extend_from_slice(codec::LOST));
+                self.cache.remove(key);
+                self.cache.add_name(key);
+                self.unindexed.on_write(key);
+                self.loads.written(key);
+            }
+        });
     }
 
     /// Queues committed entries for the log, and drops what is cached of their records. A leader has those in its

@@ -16,7 +16,7 @@ use crate::coordinator::routing::map::Map;
 use crate::coordinator::task::{CoordinatorTask, Link, Report, TIMEOUT_MS};
 use crate::model::codec::encode;
 use crate::model::context::JobContext;
-use crate::model::feed::calls::{BackupPoint, Call, Opening, Refusal, encode_page};
+use crate::model::feed::calls::{BackupPoint, Call, CopiedPage, Opening, Refusal};
 use crate::model::feed::cursor::PageCursor;
 use crate::model::feed::entries::{continued, writes_in};
 use crate::model::feed::moment::{GroupClock, Layout};
@@ -25,7 +25,6 @@ use crate::model::feed::window::Consumer;
 use crate::model::job::{Job, Replies};
 use crate::model::limits::NUMBER_MAX;
 use crate::model::names::{self, Name, Owner};
-use crate::model::page::Page;
 use crate::model::root::Root;
 use crate::model::slots::{SLOTS, SlotRange};
 use crate::model::transfer::{are_shipped, is_shipped};
@@ -292,9 +291,9 @@ async fn page(link: &Link, cursor: &Bytes, end: Option<Name>) -> Attempt {
     if slots.is_none() && !from.is_empty() {
         // The cursor is of the unsplit bucket, so the pages begin again. A record may come twice, since the feed has
         // any change of it.
-        let next = PageCursor::at_group(0).map(|next| next.encode());
-        let records = Vec::new();
-        return encoded(|out| encode_page(&Page { records, next }, out));
+        let mut empty = CopiedPage::default();
+        empty.page.next = PageCursor::at_group(0).map(|next| next.encode());
+        return encoded(|out| empty.encode(out));
     }
     let first = slots.map_or(0, |slots| slots.first);
     if first >= SLOTS {
@@ -305,18 +304,20 @@ async fn page(link: &Link, cursor: &Bytes, end: Option<Name>) -> Attempt {
         Some(end) if link.state().context.has_release_0_6 => Request::RecordsBefore { first, from, end },
         Some(_) | None => Request::Records { first, from },
     };
-    match link.call(group, &request).await {
-        Some(Reply::Page(mut page, end)) => {
-            let slots = Some(SlotRange { first, end });
-            let next = page.next.map(|name| PageCursor { slots, name });
-            page.next = next.or(PageCursor::at_group(end)).map(|next| next.encode());
-            return encoded(|out| encode_page(&page, out));
+    let (mut page, end, lost) = match link.call(group, &request).await {
+        Some(Reply::Page(page, end)) => (page, end, Vec::new()),
+        Some(Reply::PageWithLoss(page, end, lost)) => (page, end, lost),
+        Some(Reply::Moved(end)) => {
+            link.on_moved(group, end).await;
+            return Ok(None);
         }
-        Some(Reply::Moved(end)) => link.on_moved(group, end).await,
         Some(Reply::Refused(refusal)) => return Err(refusal),
-        _ => {}
-    }
-    Ok(None)
+        _ => return Ok(None),
+    };
+    let slots = Some(SlotRange { first, end });
+    let next = page.next.map(|name| PageCursor { slots, name });
+    page.next = next.or(PageCursor::at_group(end)).map(|next| next.encode());
+    encoded(|out| CopiedPage { page, lost }.encode(out))
 }
 
 /// The cluster splits a bucket that is being restored only at its creation, and the restore waits for that.

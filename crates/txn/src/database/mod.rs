@@ -195,6 +195,7 @@ impl Database {
             },
         };
         self.running = None;
+        self.tx.passed_lost.take();
         let is_stopped = self.tx.state().write_set.access.obstacle.is_some();
         let result = if is_stopped { Err(Error::OutOfReach) } else { result };
         Step::Done(match result {
@@ -214,6 +215,13 @@ impl Database {
     /// Reports that the store has found this record corrupt. The driver calls it before it aborts the job.
     pub fn record_corrupt(&mut self, name: Name) {
         self.tx.state().trims.on_corrupt(name);
+    }
+
+    /// Reports records of a [`Step::Scan`] of which no replica has a good copy. True if the job takes the page without
+    /// them.
+    pub fn pass_lost(&mut self, names: impl Iterator<Item = Name>) -> bool {
+        let mut passed = self.tx.passed_lost.borrow_mut();
+        passed.as_mut().map(|passed| passed.extend(names)).is_some()
     }
 
     /// Brings the heads (main records) of these keys from the table into the processor's cache, and returns the names

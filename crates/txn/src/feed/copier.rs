@@ -10,7 +10,7 @@ use std::ops::Range;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::model::feed::calls::{BackupPoint, Call, Refusal, page_of};
+use crate::model::feed::calls::{BackupPoint, Call, CopiedPage, Refusal};
 use crate::model::feed::cursor::PageCursor;
 use crate::model::feed::records::{Position, Record, Records};
 use crate::model::job::{Job, Replies};
@@ -42,6 +42,8 @@ enum Stage {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Copied {
     Page(Vec<(Name, Bytes)>),
+    /// A page that lacks lost records, of which no replica has a good copy.
+    PartialPage(Vec<(Name, Bytes)>),
     /// Feed records. The last ones come with the closing mark.
     Feed(Vec<Record>, Option<BackupPoint>),
 }
@@ -121,7 +123,7 @@ impl Copier {
 
     /// Takes the replies to [`Self::job`]. A refusal leaves the copier unchanged.
     pub fn on_replies(&mut self, replies: &Replies) -> Result<Copied, Refusal> {
-        let mut page = Vec::new();
+        let mut copied = Copied::Page(Vec::new());
         self.stage = match &self.stage {
             Stage::Opening => {
                 let mark = BackupPoint::of(replies)?;
@@ -129,9 +131,13 @@ impl Copier {
                 Stage::Pages(Name::new(), mark)
             }
             Stage::Pages(_, first) => {
-                let read = page_of(replies)?;
-                page = read.records;
-                match read.next {
+                let CopiedPage { page, lost } = CopiedPage::of(replies)?;
+                copied = if lost.is_empty() || active(Mutant::LossUnreported) {
+                    Copied::Page(page.records)
+                } else {
+                    Copied::PartialPage(page.records)
+                };
+                match page.next {
                     Some(next) => Stage::Pages(next, first.clone()),
                     None if active(Mutant::BackupEndsAtFirstMark) => Stage::Feed(first.clone()),
                     None => Stage::Closing,
@@ -152,6 +158,6 @@ impl Copier {
                 return Ok(Copied::Feed(records, closing));
             }
         };
-        Ok(Copied::Page(page))
+        Ok(copied)
     }
 }

@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use crate::language::Language;
 use crate::model::error::{Error, Result};
-use crate::model::feed::calls::{BackupPoint, Call, Refusal, encode_page};
+use crate::model::feed::calls::{BackupPoint, Call, CopiedPage, Refusal};
 use crate::model::feed::entries::writes_in;
 use crate::model::feed::records::{FEED_SIGNAL, PAGE_BYTES, Position, Topic};
 use crate::model::feed::window::{Consumer, WatchWindow};
@@ -43,11 +43,11 @@ impl Language for FeedLanguage {
             Call::Read(from) => read(&tx, Consumer::Backup, from, &mut reply).await,
             Call::Follow(from) => read(&tx, Consumer::Watcher, from, &mut reply).await,
             Call::Page(from) => {
-                encode_page(&page(&tx, from, None).await, &mut reply);
+                page(&tx, from, None).await.encode(&mut reply);
                 Ok(())
             }
             Call::PageBefore { from, end } => {
-                encode_page(&page(&tx, from, Some(end)).await, &mut reply);
+                page(&tx, from, Some(end)).await.encode(&mut reply);
                 Ok(())
             }
             Call::Load { stage, writes } => load(&tx, stage, &writes),
@@ -113,13 +113,19 @@ async fn read(tx: &Tx, consumer: Consumer, from: Position, reply: &mut Vec<u8>) 
     Ok(())
 }
 
-pub(crate) async fn page(tx: &Tx, from: Name, end: Option<Name>) -> Page {
+pub(crate) async fn page(tx: &Tx, from: Name, end: Option<Name>) -> CopiedPage {
     let (mut range, mut after) = names::data_from(from, PAGE_RECORDS_MAX);
     if let Some(end) = end.filter(|end| range.start < *end && *end < range.end) {
         range.end = end.clone();
         after = Some(end);
     }
-    let Page { mut records, next } = tx.scan(range).await;
+    let (Page { mut records, next }, mut lost) = if tx.context().has_release_0_6 {
+        tx.scan_past_lost(range).await
+    } else {
+        (tx.scan(range).await, Vec::new())
+    };
+    // A write that the store does not show yet may have replaced a lost record.
+    lost.retain(|name| records.binary_search_by_key(&name, |(name, _)| name).is_err());
     let mut bytes = 0;
     let cut = records.iter().position(|(name, value)| {
         bytes += name.len() + value.len();
@@ -127,7 +133,8 @@ pub(crate) async fn page(tx: &Tx, from: Name, end: Option<Name>) -> Page {
     });
     let rest = cut.map(|cut| records.split_off(cut).swap_remove(0).0);
     let next = rest.or(next).or(after);
-    Page { records, next }
+    let page = Page { records, next };
+    CopiedPage { page, lost }
 }
 
 /// A restore numbers its batches by rising *stages*. True if a batch of this stage is to be applied; false if it is a

@@ -153,6 +153,7 @@ impl Snapshot {
                     }
                 }
             }
+            Copied::PartialPage(_) => return Err(Refusal::Unreadable),
             Copied::Feed(records, closing) => {
                 for record in records {
                     let entries = Payload::decode(&record.payload).ok_or(Refusal::Malformed)?.entries;

@@ -8,7 +8,7 @@ use bytes::Bytes;
 
 use crate::feed::language::{self, RESTORE_STEP, is_due};
 use crate::model::error::Result;
-use crate::model::feed::calls::Refusal;
+use crate::model::feed::calls::{CopiedPage, Refusal};
 use crate::model::feed::records::{FEED_SIGNAL, Position, Record, Topic};
 use crate::model::feed::window::Consumer;
 use crate::model::head::{Head, retimed};
@@ -91,12 +91,18 @@ pub(crate) async fn records(tx: &Tx, first: u16, from: Name, end: Option<Name>) 
             Reply::Moved(own.end)
         };
     }
-    let mut page = language::page(tx, from, end).await;
-    page.records.retain(|(name, _)| match names::owner_of(name) {
+    let CopiedPage { mut page, mut lost } = language::page(tx, from, end).await;
+    let is_own = |name: &Name| match names::owner_of(name) {
         Owner::Slot(slot) => (first..own.end).contains(&slot) && is_shipped(name),
         owner => owner == Owner::Everywhere && first == 0,
-    });
-    Reply::Page(page, own.end)
+    };
+    page.records.retain(|(name, _)| is_own(name));
+    lost.retain(is_own);
+    if lost.is_empty() {
+        Reply::Page(page, own.end)
+    } else {
+        Reply::PageWithLoss(page, own.end, lost)
+    }
 }
 
 pub(crate) fn load(state: &mut State, stage: u64, writes: Vec<Write>) -> Reply {

@@ -48,6 +48,8 @@ pub struct Tx {
     pub(crate) given: Cell<Given>,
     /// `Some` if the last read that was asked for needs only the fronts of its records.
     pub(crate) wanted_fronts: RefCell<Option<Fronts>>,
+    /// `Some` during a scan that may pass lost records: the names of those that it has passed.
+    pub(crate) passed_lost: RefCell<Option<Vec<Name>>>,
     /// The bucket's languages. Any job that makes room may have to delete the elements that they have trimmed.
     pub(crate) trim_sweepers: Vec<Rc<dyn TrimSweeper>>,
     own: Weak<Self>,
@@ -65,6 +67,7 @@ impl Tx {
             wanted: Cell::default(),
             given: Cell::default(),
             wanted_fronts: RefCell::default(),
+            passed_lost: RefCell::default(),
             trim_sweepers,
             own: own.clone(),
         })
@@ -190,6 +193,13 @@ impl Tx {
     /// The first records of a range.
     pub async fn scan(&self, range: Range) -> Page {
         self.scan_to(range, None).await
+    }
+
+    /// Like [`Self::scan`], but lost records don't abort the job. Also returns their names.
+    pub(crate) async fn scan_past_lost(&self, range: Range) -> (Page, Vec<Name>) {
+        self.passed_lost.replace(Some(Vec::new()));
+        let page = self.scan(range).await;
+        (page, self.passed_lost.take().unwrap_or_default())
     }
 
     /// Like [`Self::scan`] of heads, but the store need not read long strings. Only [`Self::meet_front`] can read the

@@ -29,6 +29,8 @@ pub const PLAN_BYTES_MAX: usize = 4 << 20;
 pub const TEXT_BYTES_MAX: usize = 8 << 10;
 /// The error of a job that an operator has called off.
 pub const CANCELLED: &str = "it was cancelled";
+/// The end of the error of a backup that lacks only lost keys. The schedule does not retry it, since that can't help.
+pub const LOSS_REMAINS: &str = "; all backups are partial until `torc admin scrub --drop-lost`";
 const TASKS_MAX: usize = 4 * BUCKETS_MAX;
 /// A task that checks another one is left to other nodes for this many milliseconds. After that, the node that ran the
 /// checked task may claim it too.
@@ -195,8 +197,8 @@ impl Backups {
             since_ms > now_ms.saturating_add(CLOCK_AHEAD_MS_MAX) || now_ms.saturating_sub(since_ms) >= wait_ms
         };
         let is_due = |(job, error): &(Job, Option<Arc<str>>)| match error {
-            Some(_) => is_over(job.changed_ms, every_ms.min(RETRY_MS)),
-            None => is_over(job.began_ms, every_ms),
+            Some(why) if !why.ends_with(LOSS_REMAINS) => is_over(job.changed_ms, every_ms.min(RETRY_MS)),
+            Some(_) | None => is_over(job.began_ms, every_ms),
         };
         every_ms > 0 && self.job.is_none() && self.last(JobKind::Backup).is_none_or(is_due)
     }

@@ -173,6 +173,8 @@ fn a_backup_is_due_after_its_interval_sooner_after_a_failure_and_when_the_clock_
     ];
     let due = due.map(|(error, hours)| after(error).is_due(6 * HOUR, hours * HOUR));
     assert_eq!(due, [false, true, true, false, true]);
+    let after_a_loss = [102, 106].map(|hours| after(Some(LOSS_REMAINS)).is_due(6 * HOUR, hours * HOUR));
+    assert_eq!(after_a_loss, [false, true]);
     assert!(after(None).is_due(6 * HOUR, 99 * HOUR), "less than an interval back");
     assert!(after(Some("full")).is_due(6 * HOUR, 101 * HOUR - 600_000));
     assert!(

@@ -11,6 +11,7 @@ use crate::consistent::group::BucketGroup;
 use crate::consistent::group::member::GroupMember;
 use crate::consistent::group_messages::send_about_group;
 use crate::consistent::pubsub::publish_from_job;
+use crate::consistent::snapshot_transfer::Page;
 use crate::protocol::consistent::{GroupMessage, Publication};
 use crate::site::Site;
 
@@ -111,12 +112,20 @@ impl BucketGroup {
                 member.transfer.on_pull(from, pull, digests, &member.raft_log, site)
             }
             (GroupMessage::Pulled(nonce, page), Some(member)) => {
-                member.transfer.on_pulled(nonce, page, &[], &mut member.raft_log, site)
+                member
+                    .transfer
+                    .on_pulled(nonce, page.map(Page::whole), &[], &mut member.raft_log, site)
             }
             (GroupMessage::Compared(nonce, page, bits), Some(member)) => {
                 member
                     .transfer
-                    .on_pulled(nonce, Some(page), &bits, &mut member.raft_log, site)
+                    .on_pulled(nonce, Some(Page::whole(page)), &bits, &mut member.raft_log, site)
+            }
+            (GroupMessage::PulledWithLoss(nonce, pulled, bits, lost), Some(member)) => {
+                let page = Some(Page { pulled, lost });
+                member
+                    .transfer
+                    .on_pulled(nonce, page, &bits, &mut member.raft_log, site)
             }
             (
                 GroupMessage::Cancel(_)
@@ -127,7 +136,8 @@ impl BucketGroup {
                 | GroupMessage::Pull(_)
                 | GroupMessage::Pulled(..)
                 | GroupMessage::Compare(..)
-                | GroupMessage::Compared(..),
+                | GroupMessage::Compared(..)
+                | GroupMessage::PulledWithLoss(..),
                 _,
             ) => {}
         }

@@ -462,8 +462,15 @@ impl Service {
                 None
             }
             (State::Scanning(_, range), reply) => {
+                let mut page = records::checked_page_in(reply, site);
+                if let Some(page) = &mut page
+                    && !page.damaged.is_empty()
+                    && page.damaged.iter().all(|key| site.damage.is_lost(key))
+                    && self.database.pass_lost(page.damaged.iter().map(records::name_of))
+                {
+                    page.damaged.clear();
+                }
                 // The expiry sweep sees lost records as empty, so that it can delete them.
-                let page = records::checked_page_in(reply, site);
                 let is_shown = |key| running.queued.is_none() && site.damage.is_lost(key);
                 let page = page.as_ref().filter(|page| page.damaged.iter().all(is_shown));
                 let page = page.map(|page| records::named(page, range.direction));

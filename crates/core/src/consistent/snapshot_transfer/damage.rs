@@ -1,18 +1,36 @@
 //! Snapshot transfers between members that have damage. A source ends its page before the first record that it can't
 //! give. If that leaves nothing, the page says that the source lacks the record too. Once all other voters have said
-//! so, the record is *lost*.
+//! so, the record is *lost*. Later pages name it, and the member that pulls marks it as lost on its own disk, so that it
+//! never reads as absent.
 //!
 //! A member with damage skips a range that no voter gives, and returns to it after all others. So if that range is lost
 //! for good, every member has all the remaining records, whichever of them a rescue chooses.
 
 use bytes::Bytes;
 
+use crate::base::features;
 use crate::base::id::NodeId;
+use crate::base::mutants::{Mutant, active};
 use crate::consistent::raft_log::RaftLog;
 use crate::consistent::records;
-use crate::model::storage::ScanPage;
+use crate::model::key::RecordKey;
+use crate::model::storage::{ScanPage, StoreOp};
 use crate::protocol::consistent::{Pull, Pulled};
 use crate::site::Site;
+
+/// A page of a transfer, and the names of its lost records.
+#[derive(Debug)]
+pub(crate) struct Page {
+    pub pulled: Pulled,
+    pub lost: Vec<Bytes>,
+}
+
+impl Page {
+    pub(crate) fn whole(pulled: Pulled) -> Self {
+        let lost = Vec::new();
+        Self { pulled, lost }
+    }
+}
 
 /// What a member does about a record that no voter has given it.
 pub(super) enum Remedy {
@@ -54,9 +72,10 @@ impl Lacking {
     }
 }
 
-/// The answer to a pull, from the source's scan. Lost records are left out unless the pull asks for nothing else, since
+/// The answer to a pull, from the source's scan. It passes lost records unless the pull asks for nothing else, since
 /// the records behind them must still be replicated.
-pub(super) fn page_to_give(mut scan: ScanPage, pull: &Pull, raft_log: &RaftLog, site: &mut Site) -> Pulled {
+pub(super) fn page_to_give(mut scan: ScanPage, pull: &Pull, raft_log: &RaftLog, site: &mut Site) -> Page {
+    let mut lost = Vec::new();
     let mut end = scan.next.take().unwrap_or_else(|| pull.end.clone());
     for key in &scan.damaged {
         let may_be_left_out =
@@ -64,21 +83,39 @@ pub(super) fn page_to_give(mut scan: ScanPage, pull: &Pull, raft_log: &RaftLog, 
         if raft_log.has_others() && !may_be_left_out {
             end = key.to_bytes();
             if end == pull.start {
-                return lacking_page(pull, key.bounds().1);
+                return Page::whole(lacking_page(pull, key.bounds().1));
             }
             break;
         }
         site.record_lost(key);
-        site.damage.remember_loss(key.to_bytes());
+        if site.routing.ring().cluster().has_feature(features::RELEASE_0_6) && !active(Mutant::LostRecordLeftOut) {
+            lost.push(records::name_of(key));
+        } else {
+            site.damage.remember_loss(key.to_bytes());
+        }
     }
     scan.records.retain(|(key, _)| key.as_bytes() < &end[..]);
     // A record that the source has just fetched itself may be ahead of its log.
     let fetched_upto = raft_log.missing.as_ref().map_or(0, |missing| missing.upto);
-    Pulled {
+    let pulled = Pulled {
         records: records::of_page(&scan),
         end,
         at_most: raft_log.touched().max(fetched_upto),
+    };
+    Page { pulled, lost }
+}
+
+/// Makes records unknown that a page names as lost. The member's own version may be an older one, so it is dropped.
+pub(super) fn mark_lost(keys: Vec<RecordKey>, site: &mut Site) {
+    if keys.is_empty() {
+        return;
     }
+    for key in &keys {
+        site.damage.record(key);
+        site.record_lost(key);
+    }
+    // The page's commit follows this one, and fails if this one does.
+    site.ask_store(StoreOp::MarkLost(keys));
 }
 
 pub(super) fn empty_page(end: Bytes) -> Pulled {

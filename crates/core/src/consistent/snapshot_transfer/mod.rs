@@ -10,11 +10,12 @@ mod damage;
 mod digests;
 mod source;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use bytes::Bytes;
 use torc_txn::CopyProgress;
+use torc_txn::names::is_name;
 
 use crate::base::features;
 use crate::base::id::{NodeId, Token};
@@ -29,11 +30,13 @@ use crate::consistent::records::{self, is_short};
 use crate::consistent::snapshot_transfer::damage::{Lacking, Remedy};
 use crate::model::key::RecordKey;
 use crate::model::storage::{ScanPage, StoreReply};
-use crate::protocol::consistent::{GroupMessage, Pull, Pulled};
+use crate::protocol::consistent::{GroupMessage, Pull};
 use crate::protocol::work::Work;
 use crate::raft::Lag;
 use crate::site::Site;
 use crate::site::background::page_at;
+
+pub(crate) use damage::Page;
 
 /// A page that has not arrived after this many milliseconds is requested from another member.
 const LOST_MS: u64 = 2_000;
@@ -70,7 +73,7 @@ enum State {
     /// The page has arrived. Once the store shows all applied entries, the member reads its own records to see which
     /// must change.
     Comparing {
-        page: Pulled,
+        page: Page,
         /// The first `sent` records of the page came from the source. The rest are the member's own, whose digests
         /// matched.
         sent: usize,
@@ -158,8 +161,9 @@ impl SnapshotTransfer {
                 token: token @ None,
                 ..
             } if raft_log.stored() == raft_log.applied() => {
-                let range = (missing.next.clone(), page.end.clone());
+                let range = (missing.next.clone(), page.pulled.end.clone());
                 let records = page
+                    .pulled
                     .records
                     .len()
                     .clamp(STEP_RECORDS_MAX as usize, PAGE_RECORDS_MAX as usize);
@@ -323,7 +327,7 @@ impl SnapshotTransfer {
     pub(crate) fn on_pulled(
         &mut self,
         answered: u64,
-        page: Option<Pulled>,
+        page: Option<Page>,
         bits: &[u8],
         raft_log: &mut RaftLog,
         site: &mut Site,
@@ -339,23 +343,24 @@ impl SnapshotTransfer {
         else {
             return;
         };
-        if let Some(page) = &page
+        if let Some(Page { pulled: page, .. }) = &page
             && *nonce == answered
             && page.end == missing.next
         {
             let has_asked_all = self.lacking.add(*source, page, end);
             return self.on_lacking(has_asked_all, raft_log, site);
         }
-        match page.filter(|page| missing.next < page.end && page.end <= missing.end && is_short(&page.end)) {
+        let fits = |end: &Bytes| missing.next < end && *end <= missing.end && is_short(end);
+        match page.filter(|page| fits(&page.pulled.end)) {
             // The answer to an earlier pull may predate entries that were applied since.
             _ if *nonce != answered && !active(Mutant::LatePageTaken) => {}
             Some(mut page) => {
                 self.lacking = Lacking::default();
-                let sent = page.records.len();
-                page.records.extend(digests::known(std::mem::take(own), bits));
+                let sent = page.pulled.records.len();
+                page.pulled.records.extend(digests::known(std::mem::take(own), bits));
                 // The member's own records follow those that were sent, so they are sorted: the estimate of progress
                 // must see the root record (the bucket's bookkeeping) before any key.
-                let mut in_order = Vec::from_iter(&page.records);
+                let mut in_order = Vec::from_iter(&page.pulled.records);
                 in_order.sort_by_key(|(name, _)| name);
                 (in_order.into_iter()).for_each(|(name, record)| self.progress.pass(name, record));
                 self.state = State::Comparing {
@@ -394,7 +399,8 @@ impl SnapshotTransfer {
                 self.state = State::Resting { until: site.now.time };
             }
             Remedy::Remove => {
-                self.state = self.replace(own.unwrap_or_default(), (&damage::empty_page(end), 0), raft_log, site)
+                let page = Page::whole(damage::empty_page(end));
+                self.state = self.replace(own.unwrap_or_default(), (&page, 0), raft_log, site)
             }
             Remedy::Skip => {
                 damage::skip_hole(lacking, raft_log, site);
@@ -415,22 +421,7 @@ impl SnapshotTransfer {
         let is_read = |served: &ServedPull| served.reading.is_some_and(|(asked, _)| asked == token);
         let served = self.pulls.extract_if(.., |_, served| is_read(served)).next();
         if let Some((to, served)) = served {
-            let ServedPull {
-                pull, digests, reading, ..
-            } = served;
-            let scan = records::checked_page_in(reply, site);
-            let page = scan.map(|scan| damage::page_to_give(scan, &pull, raft_log, site));
-            if let Some((page, (_, began_at))) = page.as_ref().zip(reading) {
-                self.pay_for_serving(length_of(&page.records), began_at, site);
-            }
-            let message = match page {
-                Some(mut page) if !digests.is_empty() => {
-                    let bits = digests::remove_known(pull.nonce, &digests, &mut page.records);
-                    GroupMessage::Compared(pull.nonce, page, bits)
-                }
-                page => GroupMessage::Pulled(pull.nonce, page),
-            };
-            send_about_group(&[to], raft_log.group, message, site);
+            self.give(to, served, reply, raft_log, site);
             return None;
         }
         match &self.state {
@@ -462,20 +453,24 @@ impl SnapshotTransfer {
     }
 
     /// Makes the member's own records equal to a page, in the range that both the page and `own` cover.
-    fn replace(&self, own: ScanPage, (page, sent): (&Pulled, usize), raft_log: &mut RaftLog, site: &mut Site) -> State {
+    fn replace(&self, own: ScanPage, (page, sent): (&Page, usize), raft_log: &mut RaftLog, site: &mut Site) -> State {
+        let Page { pulled: page, lost } = page;
         let bucket = raft_log.bucket();
         let missing = raft_log.missing.as_mut().expect("a page was asked for");
         let range = missing.next.clone()..own.next.unwrap_or_else(|| page.end.clone());
-        site.stats.repaired_records += own.damaged.len() as u64;
+        // The own scan may have ended before the page does, and a faulty source may send any name.
+        let is_inside = |key: &RecordKey| (&range.start[..]..&range.end[..]).contains(&key.as_bytes());
+        let lost = lost.iter().filter(|name| is_name(name));
+        let lost = BTreeSet::from_iter(lost.map(|name| records::key_of(bucket, name)).filter(is_inside));
+        site.stats.repaired_records += own.damaged.iter().filter(|key| !lost.contains(key)).count() as u64;
         site.damage.forget_range(&range.start[..]..&range.end[..]);
         let mut changes: BTreeMap<RecordKey, Option<Bytes>> = own.damaged.into_iter().map(|key| (key, None)).collect();
         let bytes = length_of(&page.records[..sent]);
         let equal_bytes = length_of(&page.records[sent..]);
-        for (name, value) in page.records.iter().filter(|record| torc_txn::names::is_name(&record.0)) {
+        for (name, value) in page.records.iter().filter(|record| is_name(&record.0)) {
             changes.insert(records::key_of(bucket, name), Some(value.clone()));
         }
-        // The own scan may have ended before the page does, and a faulty source may send any name.
-        changes.retain(|key, _| (&range.start[..]..&range.end[..]).contains(&key.as_bytes()));
+        changes.retain(|key, _| is_inside(key));
         if !active(Mutant::NotEmptied) {
             for (key, record) in own.records {
                 if *changes.entry(key.clone()).or_default() == Some(records::value_of(&record)) {
@@ -483,6 +478,8 @@ impl SnapshotTransfer {
                 }
             }
         }
+        changes.retain(|key, _| !lost.contains(key));
+        damage::mark_lost(lost.into_iter().collect(), site);
         missing.next = range.end;
         missing.upto = missing.upto.max(page.at_most);
         raft_log.is_paused = false;

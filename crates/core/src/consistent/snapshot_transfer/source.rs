@@ -9,8 +9,9 @@ use crate::consistent::group_messages::send_about_group;
 use crate::consistent::raft_log::RaftLog;
 use crate::consistent::records::{self, is_short};
 use crate::consistent::snapshot_transfer::{
-    PAGE_RECORDS_MAX, PULL_WAIT_MS_MAX, ServedPull, SnapshotTransfer, damage, page_records,
+    PAGE_RECORDS_MAX, PULL_WAIT_MS_MAX, Page, ServedPull, SnapshotTransfer, damage, digests, length_of, page_records,
 };
+use crate::model::storage::StoreReply;
 use crate::protocol::consistent::{GroupMessage, Pull};
 use crate::site::Site;
 use crate::site::background::microseconds_at;
@@ -85,10 +86,33 @@ impl SnapshotTransfer {
         }
     }
 
+    /// Answers a pull with the page that the store has read for it.
+    pub(super) fn give(&self, to: NodeId, served: ServedPull, reply: StoreReply, raft_log: &RaftLog, site: &mut Site) {
+        let nonce = served.pull.nonce;
+        let Some(scan) = records::checked_page_in(reply, site) else {
+            return send_about_group(&[to], raft_log.group, GroupMessage::Pulled(nonce, None), site);
+        };
+        let Page { mut pulled, lost } = damage::page_to_give(scan, &served.pull, raft_log, site);
+        if let Some((_, began_at)) = served.reading {
+            self.pay_for_serving(length_of(&pulled.records), began_at, site);
+        }
+        let message = if served.digests.is_empty() && lost.is_empty() {
+            GroupMessage::Pulled(nonce, Some(pulled))
+        } else {
+            let bits = digests::remove_known(nonce, &served.digests, &mut pulled.records);
+            if lost.is_empty() {
+                GroupMessage::Compared(nonce, pulled, bits)
+            } else {
+                GroupMessage::PulledWithLoss(nonce, pulled, bits, lost)
+            }
+        };
+        send_about_group(&[to], raft_log.group, message, site);
+    }
+
     /// Counts a served page against this node's pace. All groups share the background rate that clients' load leaves
     /// free; an operator's limit on transfers applies only at the member that pulls. No pull waits longer than
     /// [`PULL_WAIT_MS_MAX`], so each group gets a page in that time, even beyond the rate.
-    pub(super) fn pay_for_serving(&self, bytes: u64, began_at: Time, site: &mut Site) {
+    fn pay_for_serving(&self, bytes: u64, began_at: Time, site: &mut Site) {
         let pause_us = microseconds_at(site.background.transfers.share(), bytes);
         let until = Time(self.pacing.next_serve_at.get().max(began_at).0.saturating_add(pause_us));
         self.pacing

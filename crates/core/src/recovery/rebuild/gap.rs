@@ -4,6 +4,7 @@
 use crate::base::id::Place;
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Hlc;
+use crate::cluster::Part;
 use crate::model::bucket::StorageClass;
 use crate::model::key::RecordKey;
 use crate::model::loss::{LostRange, LostRanges};
@@ -54,6 +55,21 @@ impl Gap {
                 site.add_lost_range(place, LostRange { range, found_at });
             }
         }
+        site.save_lost_ranges();
+    }
+}
+
+/// Records all of a place as lost if this node is to replace a replica, and all that held the place were removed.
+pub(super) fn record_if_orphaned(place: Place, site: &mut Site) {
+    let ring = site.routing.ring();
+    let is_orphaned = |part: &Part| part.replicas.iter().all(|node| ring.member(*node).is_none());
+    if site.routing.part(place).is_some_and(is_orphaned)
+        && site.class_of(place.1) == StorageClass::Disk
+        && !active(Mutant::RemovedReplicasLoseNothing)
+    {
+        let range = site.routing.partitions().range(place);
+        let found_at = site.clock.stamp(site.now.wall, Hlc::ZERO);
+        site.add_lost_range(place, LostRange { range, found_at });
         site.save_lost_ranges();
     }
 }

@@ -125,6 +125,9 @@ impl Rebuild {
         if sources.is_done() {
             self.doubts.on_sources_read(place, sources.is_proven());
             sources.gap.record_lost(place, site);
+            if aim == Aim::CatchUp {
+                gap::record_if_orphaned(place, site);
+            }
             return true;
         }
         if aim == Aim::Restore {

@@ -1,4 +1,4 @@
-//! A block of a table is corrupt at all replicas: its keys give errors, and a backup is partial.
+//! A block of a table, or a value, is corrupt at all replicas: its keys give errors, and a backup is partial.
 
 use std::collections::BTreeSet;
 
@@ -10,6 +10,31 @@ use crate::health::come;
 
 const KEYS: usize = 60;
 const LOST: usize = 7;
+
+/// What all replicas of the bucket `users` lose.
+struct Loss {
+    settings: &'static str,
+    /// The number of the key whose value is hit.
+    key: usize,
+    logged: &'static str,
+    /// A backup that needs the lost records. An incremental one of a consistent bucket has them from its base.
+    backup: &'static [&'static str],
+}
+
+const OF_A_BLOCK: Loss = Loss {
+    settings: r#"{"conflict": "lww", "w": "all"}"#,
+    key: LOST,
+    logged: "unknown keys are lost",
+    backup: &["backup", "now"],
+};
+
+/// Every tenth value is long enough for a value file, in which it has a checksum of its own.
+const OF_A_CONSISTENT_VALUE: Loss = Loss {
+    settings: r#"{"mode": "consistent"}"#,
+    key: 10,
+    logged: "what it held is lost",
+    backup: &["backup", "now", "--full"],
+};
 
 /// The keys that a bucket does not give with their values. Each must be answered with this status.
 fn unread(cluster: &Cluster, bucket: &str, status: u16) -> BTreeSet<usize> {
@@ -32,24 +57,24 @@ fn restart(cluster: &mut Cluster, meanwhile: impl FnOnce(&Cluster)) {
     cluster.await_ready();
 }
 
-fn corrupt_block(cluster: &Cluster) {
+fn corrupt(cluster: &Cluster, key: usize) {
     for node in &cluster.nodes {
         let found = files_with(&node.dir, "/tables/records/").into_iter().find_map(|file| {
             let bytes = std::fs::read(&file).expect("readable");
-            Some((file, memchr::memmem::find(&bytes, &value(LOST)[100..132])?))
+            Some((file, memchr::memmem::find(&bytes, &value(key)[100..132])?))
         });
         let (file, at) = found.expect("the value is in a table");
         flip(&file, at);
     }
 }
 
-/// A cluster that has made a whole backup, and has then lost the block of one key of the bucket `users`.
-fn after_a_loss(nodes: u16, target: &tempfile::TempDir) -> Cluster {
+/// A cluster that has made a whole backup, and has then had this loss.
+fn after_a_loss(nodes: u16, target: &tempfile::TempDir, loss: &Loss) -> Cluster {
     let mut cluster = Cluster::start(&Settings {
         nodes,
         top: "partitions = 16",
         tables: &format!("[backup]\nto = {:?}\nevery_hours = 0", target.path()),
-        buckets: &[("users", r#"{"conflict": "lww", "w": "all"}"#)],
+        buckets: &[("users", loss.settings)],
         ..Settings::default()
     });
     for at in 0..KEYS {
@@ -67,7 +92,7 @@ fn after_a_loss(nodes: u16, target: &tempfile::TempDir) -> Cluster {
         (cluster.nodes.iter()).all(|node| files_with(&node.dir.join("store"), ".log").len() == 1)
     });
     cluster.stop_all();
-    corrupt_block(&cluster);
+    corrupt(&cluster, loss.key);
     cluster.start_all();
     for node in 0..cluster.nodes.len() {
         eventually("the scrub begins", REPAIR_TIME_MAX, || {
@@ -77,7 +102,7 @@ fn after_a_loss(nodes: u16, target: &tempfile::TempDir) -> Cluster {
     }
     for node in &cluster.nodes {
         eventually("the loss is found", REPAIR_TIME_MAX, || {
-            node.log().contains("unknown keys are lost")
+            node.log().contains(loss.logged)
         });
     }
     cluster.await_ready();
@@ -85,10 +110,10 @@ fn after_a_loss(nodes: u16, target: &tempfile::TempDir) -> Cluster {
 }
 
 /// The backup lacks exactly the keys that give errors, says so, and is not what `latest` restores.
-fn assert_backup_is_partial(cluster: &Cluster) {
+fn assert_backup_is_partial(cluster: &Cluster, loss: &Loss) {
     let lost = unread(cluster, "users", 503);
-    assert!(lost.contains(&LOST) && lost.len() < 10, "{lost:?}");
-    let backup = torc(cluster, &["backup", "now"]);
+    assert!(lost.contains(&loss.key) && lost.len() < 10, "{lost:?}");
+    let backup = torc(cluster, loss.backup);
     assert_eq!(backup.status.code(), Some(1), "{backup:?}");
     assert!(err(&backup).contains("partial"), "{backup:?}");
     assert!(done(&torc(cluster, &["backup", "list"])).contains("partial: lacks lost keys of users"));
@@ -110,9 +135,9 @@ fn assert_backup_is_partial(cluster: &Cluster) {
 #[ignore = "takes seconds: cargo xtask ci tests"]
 fn lost_keys_give_errors_and_make_backups_partial_until_the_loss_is_accepted() {
     let target = tempfile::tempdir().expect("a folder");
-    let mut cluster = after_a_loss(3, &target);
+    let mut cluster = after_a_loss(3, &target, &OF_A_BLOCK);
     restart(&mut cluster, |_| {});
-    assert_backup_is_partial(&cluster);
+    assert_backup_is_partial(&cluster, &OF_A_BLOCK);
     let mut redis = cluster[1].resp();
     redis.insist(&[b"TORC.USE", b"users"]);
     for line in [
@@ -145,5 +170,25 @@ fn lost_keys_give_errors_and_make_backups_partial_until_the_loss_is_accepted() {
 #[ignore = "takes seconds: cargo xtask ci tests"]
 fn the_backup_of_a_single_node_has_the_keys_around_a_corrupt_block() {
     let target = tempfile::tempdir().expect("a folder");
-    assert_backup_is_partial(&after_a_loss(1, &target));
+    assert_backup_is_partial(&after_a_loss(1, &target, &OF_A_BLOCK), &OF_A_BLOCK);
+}
+
+/// The backup left the whole bucket out, and the key read as absent at a member that had got all records anew.
+#[test]
+#[ignore = "takes seconds: cargo xtask ci tests"]
+fn a_lost_key_of_a_consistent_bucket_stays_lost_at_a_new_member_and_a_backup_has_the_others() {
+    let target = tempfile::tempdir().expect("a folder");
+    let mut cluster = after_a_loss(1, &target, &OF_A_CONSISTENT_VALUE);
+    assert_backup_is_partial(&cluster, &OF_A_CONSISTENT_VALUE);
+    cluster.add().start();
+    cluster.await_ready();
+    let read = |cluster: &Cluster, key: &str| cluster[1].get(&format!("/v1/kv/users/{key}?stale=true")).status;
+    let finding = come(&cluster[1], &[&table::RECORDS_LOST]);
+    cluster.await_settled();
+    assert_eq!((read(&cluster, "k10"), read(&cluster, "k11")), (503, 200));
+    for node in 0..2 {
+        done(&torc_with(&cluster, node, &["admin", "scrub", "--drop-lost"], b""));
+    }
+    finding.go(&cluster[1]);
+    eventually("the key is absent", REPAIR_TIME_MAX, || read(&cluster, "k10") == 404);
 }

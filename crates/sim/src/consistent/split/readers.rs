@@ -354,6 +354,7 @@ impl Readers {
     fn copy(&mut self, replies: &Replies, now_us: u64) -> Result<(), Refusal> {
         match self.copy.copier.on_replies(replies)? {
             Copied::Page(records) => self.copy.pages.extend(records),
+            Copied::PartialPage(_) => panic!("a record is lost, although one replica at most is damaged"),
             Copied::Feed(records, mark) => {
                 self.copy.feed.extend(records);
                 if let Some(mark) = mark {

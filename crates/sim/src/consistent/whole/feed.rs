@@ -175,6 +175,7 @@ impl Readers {
         match backup.copier.on_replies(replies) {
             Err(refusal) => return Ok(Some(refusal)),
             Ok(Copied::Page(records)) => backup.pages.extend(records),
+            Ok(Copied::PartialPage(_)) => panic!("a record is lost, although one replica at most is damaged"),
             Ok(Copied::Feed(records, None)) => backup.feed.extend(records),
             Ok(Copied::Feed(records, Some(mark))) => {
                 backup.feed.extend(records);

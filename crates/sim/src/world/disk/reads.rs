@@ -58,6 +58,7 @@ impl Disk {
             StoreOp::Scrub { from, bytes_max } => StoreReply::Scrubbed(self.scrub(from, *bytes_max)),
             StoreOp::Commit { .. }
             | StoreOp::Apply(_)
+            | StoreOp::MarkLost(_)
             | StoreOp::PutMeta(_)
             | StoreOp::ChangeLog(_)
             | StoreOp::Discard(_) => {

@@ -26,7 +26,7 @@ pub enum Call {
     Read(Position),
     /// Like `Read`, for watchers: what only backups have kept is too old.
     Follow(Position),
-    /// Answers a [`Page`] of the bucket's records from this cursor on, without answers and feed. The first is empty.
+    /// Answers a page of the bucket's records from this cursor on, without answers and feed. The first is empty.
     Page(Name),
     /// Like `Page`, but it stops at the name `end`, so that a record which is lost beyond that does not fail it. With
     /// members of release 0.5.0 it may go on.
@@ -83,6 +83,14 @@ pub struct BackupPoint {
     pub wall_ms: u64,
     /// The bucket's root record, which holds its counters.
     pub root: Bytes,
+}
+
+/// The answer to [`Call::Page`].
+#[derive(Default)]
+pub(crate) struct CopiedPage {
+    pub page: Page,
+    /// The names of the page's records of which no replica has a good copy.
+    pub lost: Vec<Name>,
 }
 
 /// Why a call was not done. Nothing was written.
@@ -389,21 +397,28 @@ impl Records {
     }
 }
 
-pub(crate) fn page_of(replies: &Replies) -> Result<Page, Refusal> {
-    answer(replies, |reader| {
-        let next = Some(reader.bytes()?).filter(|next| !next.is_empty());
-        let records = writes_in(&reader.rest())?.into_iter();
-        let records = records.map(|(name, value)| Some((name, value?)));
-        Some(Page {
-            records: records.collect::<Option<_>>()?,
-            next,
+impl CopiedPage {
+    pub(crate) fn of(replies: &Replies) -> Result<Self, Refusal> {
+        answer(replies, |reader| {
+            let mut read = Self::default();
+            read.page.next = Some(reader.bytes()?).filter(|next| !next.is_empty());
+            for (name, value) in writes_in(&reader.rest())? {
+                match value {
+                    Some(value) => read.page.records.push((name, value)),
+                    None => read.lost.push(name),
+                }
+            }
+            Some(read)
         })
-    })
-}
+    }
 
-pub(crate) fn encode_page(page: &Page, out: &mut Vec<u8>) {
-    put_bytes(out, page.next.as_deref().unwrap_or_default());
-    for (name, value) in &page.records {
-        put_write(out, name, Some(value));
+    pub(crate) fn encode(&self, out: &mut Vec<u8>) {
+        put_bytes(out, self.page.next.as_deref().unwrap_or_default());
+        for (name, value) in &self.page.records {
+            put_write(out, name, Some(value));
+        }
+        for name in &self.lost {
+            put_write(out, name, None);
+        }
     }
 }

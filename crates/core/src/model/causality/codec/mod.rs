@@ -37,6 +37,8 @@ pub(crate) const VERSION_MERGING: u8 = 4;
 /// The version of a record with observed removes.
 pub(crate) const VERSION_OBSERVED: u8 = 5;
 const CHECKSUM_BYTES: usize = 4;
+/// What a store keeps in place of a lost record. Its checksum is wrong, so every release takes it for damaged.
+pub const LOST: &[u8] = b"\x01lost\0\0\0\0";
 
 /// Why bytes are no record.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
