@@ -7,7 +7,7 @@ use super::{Kind, Source};
 #[must_use]
 pub fn manual_tables() -> String {
     let table = |title: &str, is_of_doctor: bool| {
-        let head = format!("## {title}\n\n| finding | severity | meaning | remedy | alert |\n|---|---|---|---|---|\n");
+        let head = format!("## {title}\n\n| finding | severity | meaning | alert |\n|---|---|---|---|\n");
         let kinds = ALL
             .iter()
             .filter(|kind| (kind.source == Source::Doctor) == is_of_doctor);
@@ -21,7 +21,6 @@ fn row(kind: &Kind) -> String {
         name,
         severity,
         meaning,
-        remedy,
         manual,
         ..
     } = kind;
@@ -29,5 +28,5 @@ fn row(kind: &Kind) -> String {
         "0m" => format!("`{}`", alert.name),
         after => format!("`{}`, after {after}", alert.name),
     });
-    format!("| [`{name}`](../{manual}) | {severity} | {meaning} | {remedy} | {alert} |\n")
+    format!("| [`{name}`](../{manual}) | {severity} | {meaning} | {alert} |\n")
 }
