@@ -56,12 +56,7 @@ def check_renderings() -> None:
     ]:
         ended = attempt("helm", "template", CHART, IMAGE, f"--set={values}")
         expect(f"it refuses {values}", ended.returncode != 0 and complaint in ended.stderr, ended.stderr)
-    for values, has_rollout in [
-        ("rollout.enabled=false", False),
-        ("image=localhost/torc:0.3.0", False),
-        ("image=localhost/torc:0.3.0,rollout.image=localhost/torc:0.4.0", True),
-        ("image=localhost/torc:0.30.0", True),
-    ]:
+    for values, has_rollout in [("rollout.enabled=false", False), ("rollout.enabled=true", True)]:
         text = run("helm", "template", CHART, IMAGE, f"--set={values}")
         found = ["kind: Deployment" in text, "OnDelete" in text]
         expect_equal(f"with {values}, the rollout is {'on' if has_rollout else 'off'}", found, [has_rollout] * 2)

@@ -1,6 +1,6 @@
-"""Upgrades of the Helm chart go by `may-stop`, also those from an earlier chart and the previous release.
+"""Upgrades of the Helm chart go by `may-stop`, also those from the previous release.
 
-The folder `previous` has that chart and that release's program. The second argument is the version of Kubernetes.
+The folder `previous` has that release's chart and program. The second argument is the version of Kubernetes.
 """
 
 import itertools

@@ -54,7 +54,7 @@ upgradeHold: false
 rollout:
   # Without it, Kubernetes replaces them, even while another one is down.
   enabled: true
-  # Empty for `image`. It must be of Torc 0.4.0 or later.
+  # Empty for `image`.
   image: ""
   # Empty for a hundredth of a CPU and 64 MiB.
   resources: {}

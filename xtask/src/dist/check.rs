@@ -19,10 +19,6 @@ use crate::{children, previous_release};
 
 const CHECK_TIME_MAX: Duration = Duration::from_secs(20 * 60);
 const NAMESPACES: [&str; 6] = ["--mount", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"];
-/// Release 0.3.0, whose chart leaves the pods to Kubernetes. An upgrade from it changes the StatefulSet's strategy.
-const CHART_WITHOUT_ROLLOUT: &str = "5f49f4f730d198bedd931a5baed8e46a09a85a9c";
-/// The check that upgrades from the previous release's chart, whose rollout runs already.
-const UPGRADE_WITH_ROLLOUT: &str = "upgrade-1.34-rollout";
 
 const IP: Tool = Debian("ip", "iproute2");
 const CURL: Tool = Debian("curl", "curl");
@@ -57,10 +53,6 @@ const CHECKS: &[(&str, &[Tool])] = &[
     // The controllers of these two versions differ in how they replace pods.
     ("upgrade-1.33", &[SKOPEO, OPENSSL, HELM, KUBECTL, ETCD, KUBERNETES_1_33]),
     ("upgrade-1.34", &[SKOPEO, OPENSSL, HELM, KUBECTL, ETCD, KUBERNETES_1_34]),
-    (
-        UPGRADE_WITH_ROLLOUT,
-        &[SKOPEO, OPENSSL, HELM, KUBECTL, ETCD, KUBERNETES_1_34],
-    ),
     ("workflow", &[Conda("actionlint", "actionlint=1.7"), SHELLCHECK, HELM]),
 ];
 
@@ -117,11 +109,7 @@ fn run_one(root: &Path, artifacts: &Path, name: &str, path: OsString) -> anyhow:
     let mut words = name.split('-');
     let program = words.next().unwrap_or(name);
     if program == "upgrade" {
-        let chart_commit = match name {
-            UPGRADE_WITH_ROLLOUT => previous_release::COMMIT,
-            _ => CHART_WITHOUT_ROLLOUT,
-        };
-        stage_previous(root, chart_commit, &folder.join("previous"))?;
+        stage_previous(root, &folder.join("previous"))?;
     }
     if program == "source" {
         // This runs outside the check's namespaces, because cargo may need the network.
@@ -139,11 +127,11 @@ fn run_one(root: &Path, artifacts: &Path, name: &str, path: OsString) -> anyhow:
     Ok(std::fs::remove_dir_all(&folder)?)
 }
 
-/// Puts the program of the previous release and the chart of a commit into a folder.
-fn stage_previous(root: &Path, chart_commit: &str, folder: &Path) -> anyhow::Result<()> {
+/// Puts the program and the chart of the previous release into a folder.
+fn stage_previous(root: &Path, folder: &Path) -> anyhow::Result<()> {
     stage::copy(&previous_release::build(root)?, &folder.join("torc"))?;
     let archive = folder.join("chart.tar");
-    let words = ["archive", chart_commit, "deploy/helm", "--output"];
+    let words = ["archive", previous_release::COMMIT, "deploy/helm", "--output"];
     read(Command::new("git").current_dir(root).args(words).arg(&archive))?;
     read(Command::new("tar").current_dir(folder).arg("-xf").arg(&archive)).map(drop)
 }

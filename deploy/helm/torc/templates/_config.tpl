@@ -42,7 +42,7 @@ name advertise host base_port dir admin_socket join members insecure
   {{- end }}
 {{- end }}
 {{- if hasKey $config "upgrade_hold" }}
-  {{- fail "config.upgrade_hold would keep pods of 0.4.0 from starting: set upgradeHold" }}
+  {{- fail "config.upgrade_hold is set by the chart: set upgradeHold" }}
 {{- end }}
 {{- $config = merge $config (dict "cluster" $name "tls" dict) }}
 

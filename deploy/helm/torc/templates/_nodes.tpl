@@ -63,7 +63,6 @@ template:
           - name: TORC_ADVERTISE
             value: $(TORC_NAME).{{ include "torc.domain" . }}
           {{- if .Values.upgradeHold }}
-          # All pods share the file, and 0.4.0 refuses an unknown setting there. It ignores an unknown variable.
           - name: TORC_UPGRADE_HOLD
             value: "true"
           {{- end }}
