@@ -179,7 +179,7 @@ pub fn run(command: &BucketCommand, session: &mut Session) -> Result<(), Failure
                 return Ok(());
             }
             let all: BucketsView = typed(&answer)?;
-            // A user without the grant `monitor` gets no accounts, nor does a node of 0.4.0 have any.
+            // A user without the grant `monitor` gets no accounts.
             let is_for_person = std::io::stdout().is_terminal();
             let accounts = is_for_person.then(|| typed(&session.json_of(top::PATH)?));
             print_line(&table(&all, is_for_person, accounts.and_then(Result::ok).as_ref()));

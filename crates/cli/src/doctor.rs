@@ -286,7 +286,6 @@ fn ask(members: &Members, node: &NodeRow) -> (Result<StatusView, Failure>, Resul
         let asked_ms = now_ms();
         let mut checkup: CheckupView = match members.read(node, "/v1/checkup") {
             Ok(checkup) => checkup,
-            Err(why) if why.error["error"] == "not_found" => break Err(why.reworded(|_| "its release is older".into())),
             Err(why) => break Err(why),
         };
         if let Some(findings) = &mut checkup.findings {

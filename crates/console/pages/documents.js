@@ -67,7 +67,7 @@
  * @property {{skew_ms: number}} clock
  * @property {{bucket: string, key: string, requests: number}[]} hot_keys
  * @property {string[]} warnings
- * @property {Finding[]} [findings]
+ * @property {Finding[]} findings
  */
 
 /**

@@ -39,12 +39,8 @@ impl CachedRecords for Records {
 
 impl TestNode {
     pub(crate) fn new(seed: u64, partitions: u32, buckets: Vec<Bucket>) -> Self {
-        Self::of_release(features::ALL, seed, partitions, buckets)
-    }
-
-    pub(crate) fn of_release(features: u64, seed: u64, partitions: u32, buckets: Vec<Bucket>) -> Self {
         let member = Member {
-            features,
+            features: features::ALL,
             ..Member::named("n1")
         };
         let cluster = Cluster::found(1, partitions, vec![member], buckets);

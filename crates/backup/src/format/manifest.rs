@@ -18,9 +18,8 @@ use torc_txn::feed::BackupPoint;
 
 use crate::error::{Error, Result};
 
-/// The newest version of manifests. A version says which records the backup may hold: 2 those that release 0.3.0 can't
-/// read, such as tree nodes in the row form, 3 records with observed removes, which 0.4.0 can't read, and 4 roots
-/// with outages, which 0.5.0 can't read.
+/// The newest version of manifests. A version says which records the backup may hold: 2 tree nodes in the row form, 3
+/// records with observed removes, and 4 roots with outages, which 0.5.0 can't read.
 const VERSION: u32 = 4;
 /// An available bucket is saved in this many equal ranges of its keys' hashes, regardless of the cluster's partitions.
 pub(crate) const RANGES: usize = 32;
@@ -137,11 +136,7 @@ pub struct Binary(pub Bytes);
 impl Manifest {
     /// The version that a cluster with these features writes: the latest that all its members can restore.
     pub(crate) fn version_for(features: u64) -> u32 {
-        if features & features::SPLIT_RECOVERY == 0 {
-            1
-        } else if features & features::RELEASE_0_5 == 0 {
-            2
-        } else if features & features::RELEASE_0_6 == 0 {
+        if features & features::RELEASE_0_6 == 0 {
             3
         } else {
             VERSION
@@ -153,13 +148,8 @@ impl Manifest {
         if self.version <= Self::version_for(features) {
             return Ok(());
         }
-        let release = match self.version {
-            2 => "0.4.0",
-            3 => "0.5.0",
-            _ => "0.6.0",
-        };
         Err(Error::Refused(format!(
-            "the backup {} is of a cluster that ran {release} or later; upgrade all nodes first, and finalize the \
+            "the backup {} is of a cluster that ran 0.6.0 or later; upgrade all nodes first, and finalize the \
              upgrade if it is held",
             self.id()
         )))
@@ -410,15 +400,8 @@ mod tests {
             });
             Manifest::decode("c/f/id.manifest", json.to_string().as_bytes()).unwrap()
         };
-        let mixed = features::ALL & !(features::SPLIT_RECOVERY | features::UPKEEP | features::ROW_NODES);
-        assert_eq!(written_by(mixed).version, 1, "0.3.0 reads no other");
-        assert!(written_by(mixed).check_fits(mixed).is_ok());
-        assert!(written_by(mixed).check_fits(features::ALL).is_ok());
+        assert!(written_by(features::OF_0_5).check_fits(0).is_ok());
         assert!(written_by(features::ALL).check_fits(features::ALL).is_ok());
-        let refusal = written_by(features::ALL).check_fits(mixed).unwrap_err().to_string();
-        assert!(refusal.contains("upgrade all nodes first"), "{refusal}");
-
-        assert_eq!(written_by(features::OF_0_4).version, 2, "0.4.0 reads no later one");
         assert_eq!(written_by(features::OF_0_5).version, 3, "0.5.0 reads no later one");
         let refusal = written_by(features::ALL).check_fits(features::OF_0_5).unwrap_err();
         assert!(refusal.to_string().contains("finalize"), "{refusal}");

@@ -31,8 +31,8 @@ pub(super) async fn load(worker: &Worker, point: RestorePoint<'_>, bucket: &Buck
             let asked = worker.call_feed(old, Call::Mark { kept_ms: 0 }.job());
             let replies = tokio::time::timeout(OLD_ANSWER_TIME_MAX, asked).await;
             let point = replies.ok().and_then(|replies| BackupPoint::of(&replies.ok()?).ok());
-            // If the old bucket does not answer, the base revision is above its last one. Until the upgrade from
-            // 0.4.0 is final there is none, so skip as many revisions as a rescue does (the refounding of a group that
+            // If the old bucket does not answer, the base revision is above its last one. A plan that a release
+            // before 0.5.0 stored has none, so skip as many revisions as a rescue does (the refounding of a group that
             // has lost its majority).
             let beyond = match bucket.base_revision() {
                 0 => (batches.loader.mark().revision).saturating_add(descriptor.revision_min_after_rescue()),

@@ -3,7 +3,6 @@
 //! points*, `first` and `last`; the live bucket may have the rest.
 
 use torc_core::access::TABLE_PREFIX;
-use torc_core::base::features;
 use torc_core::base::id::BucketId;
 use torc_core::base::time::Wall;
 use torc_core::cluster::backups::{Task, TaskProgress};
@@ -184,8 +183,7 @@ fn source<'a>(
     let manifest = &chosen.manifest;
     let later = chosen.later.as_ref();
     let is_live = manifest.path.starts_with(&folder_of(cluster)) && cluster.wanted_by(BucketId(id)).is_some();
-    // Compare only these fields of the backup point: a node of release 0.3.0 that writes the next manifest drops the
-    // newer ones.
+    // Compare only these fields of the backup point: a manifest that release 0.3.0 wrote lacks the newer ones.
     let first = |content: &Content| {
         let point = &content.group()?.first;
         Some((point.revision, point.time_ms, point.root.clone()))
@@ -297,11 +295,10 @@ impl PlannedRestore {
             // Either way `restore` is a new number, never 0. So the bucket refuses the causal contexts and other tokens
             // that clients got from the original one.
             match content.group() {
-                // A later restore by 0.4.0 could begin below a base revision.
-                Some(group) if cluster.has_feature(features::RELEASE_0_5) => {
+                Some(group) => {
                     bucket.set_base_revision(backups.base_revision(&bucket, &group.last));
                 }
-                Some(_) | None => bucket.restore = u64::from_le_bytes(random()) | 1,
+                None => bucket.restore = u64::from_le_bytes(random()) | 1,
             }
             settings::fit_quorums(&mut bucket, cluster.copies_placed(&wanted), &mut self.notes);
             let settings = Binary(bucket.to_saved(&wanted));

@@ -3,7 +3,6 @@
 
 use std::sync::Arc;
 
-use torc_core::base::features;
 use torc_core::base::limits::TABLE_QUOTAS_MAX;
 use torc_core::cluster::ring::Wanted;
 use torc_core::cluster::{Cluster, Command};
@@ -99,20 +98,18 @@ fn describe(wanted: &Wanted) -> String {
 }
 
 /// The tables' bucket with the groups and the quotas of a backup. It keeps its own quotas.
-fn with_saved(old: &Bucket, saved: Bucket, cluster: &Cluster) -> Bucket {
+fn with_saved(old: &Bucket, saved: Bucket) -> Bucket {
     let mut new = old.clone();
     new.groups = saved.groups.max(old.groups);
-    if cluster.has_feature(features::RELEASE_0_5) {
-        if old.requests_max == 0 {
-            new.requests_max = saved.requests_max;
-        }
-        let lacking = saved
-            .table_quotas
-            .into_iter()
-            .filter(|(name, _)| !old.table_quotas.contains_key(name));
-        new.table_quotas
-            .extend(lacking.take(TABLE_QUOTAS_MAX.saturating_sub(old.table_quotas.len())));
+    if old.requests_max == 0 {
+        new.requests_max = saved.requests_max;
     }
+    let lacking = saved
+        .table_quotas
+        .into_iter()
+        .filter(|(name, _)| !old.table_quotas.contains_key(name));
+    new.table_quotas
+        .extend(lacking.take(TABLE_QUOTAS_MAX.saturating_sub(old.table_quotas.len())));
     new
 }
 
@@ -122,7 +119,7 @@ impl RestorePlan {
     #[must_use]
     pub fn to_create_tables_bucket(&self, cluster: &Cluster) -> Option<Command> {
         let ((saved, wanted), unused) = self.tables_bucket().zip(cluster.unused_named(TABLES_BUCKET))?;
-        Some(cluster.to_create(with_saved(&unused, saved, cluster), nearest_possible(wanted, cluster)))
+        Some(cluster.to_create(with_saved(&unused, saved), nearest_possible(wanted, cluster)))
     }
 
     /// The command that gives the backup's settings to an existing tables' bucket, if they differ. It never lowers the
@@ -130,7 +127,7 @@ impl RestorePlan {
     #[must_use]
     pub fn to_adjust_tables_bucket(&self, cluster: &Cluster) -> Option<Command> {
         let ((saved, wanted), old) = self.tables_bucket().zip(cluster.bucket_named(TABLES_BUCKET))?;
-        let new = with_saved(old, saved, cluster);
+        let new = with_saved(old, saved);
         let wanted = nearest_possible(wanted, cluster);
         let is_new = new != *old || cluster.wanted_by(TABLES_BUCKET_ID) != Some(&wanted);
         is_new.then(|| cluster.to_adjust(new, wanted))

@@ -106,8 +106,7 @@ impl BackupPlan {
         let missing = Vec::from_iter(done.flat_map(|done| done.missing));
         let mut partial = partial_buckets(job);
         let sites = BTreeSet::from_iter(cluster.members().map(|(_, member)| cluster.dc_of(member)));
-        // A node of 0.4.0 might write the manifest, and would not mark it.
-        let may_be_partial = sites.len() > 1 && cluster.has_feature(features::RELEASE_0_5);
+        let may_be_partial = sites.len() > 1;
         let mut index = Index::default();
         let is_own = |id: &u32| match step {
             Step::Group(own) => *id == own,

@@ -60,7 +60,7 @@ pub(super) fn secure(consent: &Consent, session: &mut Session) -> Result<(), Fai
     Ok(())
 }
 
-/// True if the node says that it is secured. Nodes of older releases don't say.
+/// True if the node says that it is secured.
 pub(super) fn is_secured(session: &mut Session) -> bool {
     session.read(SECURITY).is_ok_and(|node: NodeSecurity| node.secured)
 }

@@ -27,7 +27,7 @@ pub enum UpgradeCommand {
 
 pub(super) fn run(command: &UpgradeCommand, session: &mut Session) -> Result<(), Failure> {
     let upgrade = session.cluster()?.upgrade;
-    let is_old_node = upgrade.as_ref().is_none_or(is_of_earlier_release);
+    let is_old_node = upgrade.as_ref().is_some_and(is_of_earlier_release);
     let path = match command {
         UpgradeCommand::Hold if is_old_node => return hold_at_old_node(session),
         UpgradeCommand::Hold => "/v1/cluster/upgrade/hold",

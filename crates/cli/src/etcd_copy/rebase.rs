@@ -21,10 +21,9 @@ impl Copy<'_> {
         let settings = self.session.json_of(&path)?;
         let revision = self.part.revision;
         let rebased = format!("{path}?from={revision}");
-        // While the bucket exists, this only checks the revision, the user's grants and the nodes' releases.
+        // While the bucket exists, this only checks the revision and the user's grants.
         self.create_if_missing(&rebased, &settings).map_err(|why| {
-            let need = "needs a bucket that begins above it, on upgraded nodes";
-            why.reworded(|why| format!("a source at revision {revision} {need}: {why}"))
+            why.reworded(|why| format!("a source at revision {revision} needs a bucket that begins above it: {why}"))
         })?;
         self.fence()?;
         if self.is_trial {

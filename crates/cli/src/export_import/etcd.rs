@@ -29,12 +29,6 @@ pub fn file_of(dir: &Path, bucket: &str) -> PathBuf {
     dir.join(format!("{bucket}.db"))
 }
 
-/// False if the node or the bucket's leader is of release 0.4.0, which can't export it.
-pub fn is_exportable(bucket: &str, session: &mut Session) -> bool {
-    let is_too_old = |why: Failure| why.error["error"] == "method_not_allowed" || why.error["error"] == "wrong_mode";
-    !session.json_of(&etcd_path(bucket)).is_err_and(is_too_old)
-}
-
 /// Writes a bucket as it is at one revision. `count` is told the keys of each part, and may end the export.
 pub fn write(
     bucket: &str,

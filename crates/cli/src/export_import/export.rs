@@ -219,9 +219,6 @@ pub fn run(args: &ExportArgs, session: &mut Session) -> Result<(), Failure> {
     let records = progress.finish(session.json);
     if session.json {
         let mut summary = json!({ "records": records });
-        if let Some(directory) = directory.filter(|directory| !directory.left_out.is_empty()) {
-            summary["left_out"] = directory.left_out.into();
-        }
         if !warnings.is_empty() {
             summary["warnings"] = warnings.into();
         }
@@ -332,8 +329,6 @@ struct Directory<'a> {
     /// Why DynamoDB's tables could not be listed. The name of the bucket that holds them all then stands for them in
     /// the lists, and never gets a file.
     unlisted: Option<Failure>,
-    /// The etcd buckets that nodes of release 0.4.0 can't export.
-    left_out: Vec<String>,
 }
 
 impl<'a> Directory<'a> {
@@ -344,15 +339,6 @@ impl<'a> Directory<'a> {
                 "note: this backup has only the buckets that the key may read; and without `monitor`, it does not say \
                  which bucket is which Redis database",
             );
-        }
-        let left_out = settings.remove_etcd_buckets(|bucket| etcd::is_exportable(bucket, session));
-        if !session.json {
-            for bucket in left_out.iter() {
-                note(&format!(
-                    "note: bucket '{bucket}' serves etcd's API, and is no part of this backup until all nodes are \
-                     upgraded; `torc backup` saves it"
-                ));
-            }
         }
         let mut unlisted = None;
         if settings.may_have_tables {
@@ -389,7 +375,6 @@ impl<'a> Directory<'a> {
             path,
             settings,
             unlisted,
-            left_out,
         };
         directory.write_lists().map_err(unwritable)?;
         Ok(directory)

@@ -6,8 +6,6 @@
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -83,8 +81,6 @@ struct Target {
     /// The file and its bucket, for errors.
     origin: String,
     w: Option<String>,
-    /// The node is of release 0.3.0, and takes one line at a time.
-    is_old: Arc<AtomicBool>,
 }
 
 /// What was merged.
@@ -179,7 +175,6 @@ pub fn run(args: &ImportArgs, session: &mut Session) -> Result<(), Failure> {
             bucket: percent::encode(source.bucket.as_bytes()),
             origin: source.origin.clone(),
             w: args.w.clone(),
-            is_old: Arc::default(),
         };
         import.send(source, &target, session)
     });
@@ -408,11 +403,7 @@ fn merge_together(session: &mut Session, target: &Target, entries: &[Entry]) -> 
     // Of two lines with one key the first must win, even if it fails at its first try.
     let names = BTreeSet::from_iter(entries.iter().map(|entry| (&entry.key, &entry.sort)));
     let bytes: usize = entries.iter().map(|entry| entry.record.len()).sum();
-    if entries.is_empty()
-        || target.is_old.load(Ordering::Relaxed)
-        || names.len() < entries.len()
-        || bytes > BATCH_BYTES_MAX / 2
-    {
+    if entries.is_empty() || names.len() < entries.len() || bytes > BATCH_BYTES_MAX / 2 {
         return None;
     }
     let items = entries.iter().map(|entry| Item {
@@ -424,14 +415,13 @@ fn merge_together(session: &mut Session, target: &Target, entries: &[Entry]) -> 
     let query = percent::query(&[("w", target.w.clone())]);
     let path = format!("/v1/records/{}{query}", target.bucket);
     let answer = session
-        .call(Intent::Write, Method::POST, &path, &[], body.into(), &[200, 405])
+        .call(Intent::Write, Method::POST, &path, &[], body.into(), &[200])
         .ok()?;
-    target.is_old.fetch_or(answer.status == 405, Ordering::Relaxed);
     serde_json::from_slice(&answer.body).ok()
 }
 
 /// Merges one line, which a failure names. Some lines after it may be merged by then, and some before it not.
-fn merge(session: &mut Session, Target { bucket, origin, w, .. }: &Target, entry: &Entry) -> Result<Merged, Failure> {
+fn merge(session: &mut Session, Target { bucket, origin, w }: &Target, entry: &Entry) -> Result<Merged, Failure> {
     let Entry {
         number,
         key,

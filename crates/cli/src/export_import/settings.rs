@@ -99,13 +99,6 @@ impl Settings {
         output.finish()
     }
 
-    /// Takes the etcd buckets out that fail a test, and returns their names.
-    pub fn remove_etcd_buckets(&mut self, mut stays: impl FnMut(&str) -> bool) -> Vec<String> {
-        let goes = |bucket: &mut Value| bucket["api"] == "etcd" && !stays(&shown(&bucket["name"]));
-        let removed = self.buckets.extract_if(.., goes);
-        removed.map(|bucket| shown(&bucket["name"])).collect()
-    }
-
     pub fn is_etcd(&self, name: &str) -> bool {
         self.bucket(name).is_some_and(|bucket| bucket["api"] == "etcd")
     }

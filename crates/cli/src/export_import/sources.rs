@@ -353,7 +353,7 @@ fn snapshots_in(
     Ok(sources)
 }
 
-/// False also if the node does not tell: it runs 0.4.0, or the user lacks the grant `monitor`.
+/// False also if the user lacks the grant `monitor`.
 fn is_upgrade_final(session: &mut Session) -> Result<bool, Failure> {
     let upgrade = session.cluster_if_granted()?.and_then(|cluster| cluster.upgrade);
     Ok(upgrade.is_some_and(|upgrade| upgrade.state == UpgradeState::Final))

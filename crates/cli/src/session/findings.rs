@@ -41,16 +41,6 @@ impl Findings {
     /// Adds the findings in a node's status, or the finding that the status could not be read.
     pub fn add_status(&mut self, node: &str, status: Result<&StatusView, &Failure>) {
         match status {
-            // A node of an older release reports only warnings.
-            Ok(status) if status.findings.is_empty() => {
-                self.extend(
-                    Some(node),
-                    status
-                        .warnings
-                        .iter()
-                        .map(|warning| table::OLDER_RELEASE.found(warning)),
-                );
-            }
             Ok(status) => self.extend(Some(node), status.findings.iter().cloned()),
             Err(why) => {
                 let cause = format!("node '{node}' gives no status: {}", why.message());

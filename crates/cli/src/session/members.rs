@@ -1,9 +1,8 @@
 //! Questions to single members. The command's node relays them over its links, so one address or socket is enough. A
-//! member that it can't relay to is asked directly: one of the two is of an older release, or the link is down.
+//! member that it can't relay to is asked directly, as when the link is down.
 
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-use torc_frontends::http::MACHINES_UNKNOWN;
 use torc_frontends::http::api::{ClusterView, NodeLiveness, NodeRow, NodeState};
 use torc_host::config::{HTTP_PORT, join_host};
 use torc_host::http_client::{Answer, Credentials, Endpoint};
@@ -100,41 +99,12 @@ pub fn alive(cluster: &ClusterView) -> impl Iterator<Item = &NodeRow> {
 /// The members of a machine.
 ///
 /// # Errors
-/// It has none, or the cluster knows no machines yet.
+/// It has none.
 pub fn on_machine<'a>(cluster: &'a ClusterView, machine: &str) -> Result<Vec<&'a NodeRow>, Failure> {
-    if listed(cluster).any(|node| node.machine.is_empty()) {
-        return Err(Failure::local("change_refused", MACHINES_UNKNOWN));
-    }
     let nodes = Vec::from_iter(listed(cluster).filter(|node| node.machine == machine));
     if nodes.is_empty() {
         let message = format!("no member is on a machine named '{machine}'; `torc cluster status` lists them");
         return Err(Failure::local("not_found", message));
     }
     Ok(nodes)
-}
-
-#[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-
-    /// Release 0.3.0 shows no machines, and this one shows none until all members are upgraded.
-    #[test]
-    fn a_machine_is_refused_during_an_upgrade() {
-        let cluster = json!({
-            "cluster": "torc", "ring_epoch": 1, "partitions": 16, "state": "settled", "at_rest": true,
-            "nodes_awaited": 0, "databases": {}, "groups": [], "blocked": [],
-            "nodes": [{
-                "id": "1", "name": "n1", "host": "h", "base_port": 7000, "dc": "dc1", "rack": "rack1", "capacity": 1,
-                "liveness": "alive", "state": "serving", "voter": true, "virtual_nodes": 16,
-                "holds": 16, "to_take": 0, "to_give": 0, "to_clear": 0, "bytes_per_second": 0,
-            }],
-        });
-        let mut cluster: ClusterView = serde_json::from_value(cluster).expect("a cluster");
-        let refusal = on_machine(&cluster, "n1").expect_err("no machine is known");
-        assert_eq!(refusal.message(), MACHINES_UNKNOWN);
-        cluster.nodes[0].machine = "n1".into();
-        assert!(on_machine(&cluster, "n1").is_ok_and(|nodes| nodes.len() == 1));
-    }
 }

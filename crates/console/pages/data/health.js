@@ -42,8 +42,7 @@ export function findingsOf(members) {
   const byCause = new Map();
   for (const member of members.filter((member) => !conditionOf(member).isDown)) {
     const error = statusOf(member)?.error;
-    const why = error?.code === "change_refused" ? "runs a release too old to be asked from here" : "gives no status";
-    const cause = `node '${member.name}' ${why}`;
+    const cause = `node '${member.name}' gives no status`;
     if (error) byCause.set(cause, plain("warning", cause));
     for (const finding of error ? [] : findingsIn(currentStatus(member))) {
       const nodes = byCause.get(finding.cause)?.nodes ?? [];
@@ -58,11 +57,10 @@ export function findingsOf(members) {
 }
 
 /**
- * A node of release 0.3.0 has only warnings.
  * @param {Status | null} status
  * @returns {Finding[]}
  */
-export const findingsIn = (status) => status?.findings ?? status?.warnings.map((text) => plain("warning", text)) ?? [];
+export const findingsIn = (status) => status?.findings ?? [];
 
 /**
  * @param {Cluster} cluster

@@ -136,6 +136,6 @@ function repair({ transfers, dirty_ranges, data_centres = [] }) {
 function versionOf(member) {
   if (conditionOf(member).isDown) return "–";
   /** @type {Source<Stats>} */
-  const { data, error } = poll(`v1/stats?samples=1&node=${encodeURIComponent(member.name)}`, 30_000);
-  return data?.version ?? (error?.code === "change_refused" ? "older" : "–");
+  const { data } = poll(`v1/stats?samples=1&node=${encodeURIComponent(member.name)}`, 30_000);
+  return data?.version ?? "–";
 }

@@ -2,6 +2,7 @@
 //! holds all tables; and turns the core's failures into DynamoDB's errors. SDKs retry `ThrottlingException` and 503,
 //! which have changed nothing, and 500, which may have.
 
+use torc_core::cluster::Flaw;
 use torc_core::model::bucket::Catalog;
 use torc_core::model::command::{Call, Command, Options};
 use torc_core::model::outcome::{Cause, Certainty, Failure};
@@ -74,11 +75,10 @@ pub fn not_unpacked(error: gzip::Error) -> Error {
 /// The command that runs a job in the tables' bucket.
 ///
 /// # Errors
-/// Some node runs a release without tables, or the job is too large for one message.
+/// The cluster state has no tables' bucket yet, or the job is too large for one message.
 pub fn command(catalog: &Catalog, job: Job, options: Options) -> Result<Command> {
     let Some(tables_bucket) = catalog.tables_bucket() else {
-        let text = "Tables are served once all nodes of the cluster run a release that has them; upgrade the others";
-        return Err(Error::new(ErrorKind::ServiceUnavailable, text));
+        return Err(Error::new(ErrorKind::ServiceUnavailable, Flaw::NotUpgraded.to_string()));
     };
     let bytes_max = JobLimits::SMALL.job_bytes;
     if job.as_bytes().len() > bytes_max {

@@ -202,11 +202,11 @@ fn only_an_unknown_outcome_is_a_500() {
 }
 
 #[test]
-fn a_cluster_with_older_nodes_says_what_tables_wait_for() {
+fn a_cluster_without_the_tables_bucket_says_what_tables_wait_for() {
     let job = JobWriter::new(LanguageId(1)).finish();
     let error = command(&Catalog::default(), job, Options::default()).expect_err("it has no tables' bucket");
     assert!(
-        error.kind.status() == 503 && error.message.contains("upgrade"),
+        error.kind.status() == 503 && error.message.contains("all members"),
         "{error:?}"
     );
 }

@@ -424,7 +424,4 @@ table! {
     NO_BACKUPS = "no_backups", Notice, Doctor, "operations/backup.md":
         "no node schedules backups",
         "Replicas don't undo a mistake. Set backups up with `torc setup --backup-to TARGET`.";
-    OLDER_RELEASE = "older_release", Warning, Doctor, "operations/upgrades.md":
-        "a warning of a node whose release has no findings",
-        "Do what it says. After an upgrade, the node tells severity and remedy too.";
 }

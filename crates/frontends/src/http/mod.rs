@@ -19,7 +19,7 @@ mod tests;
 
 pub use access::{Admitted, Credentials, admit, credentials, is_about_data, is_about_one_node, path_for_log};
 pub use admin::backups::BackupRequest;
-pub use admin::cluster::{BucketChange, MACHINES_UNKNOWN, Order, machine_may_stop, may_stop};
+pub use admin::cluster::{BucketChange, Order, machine_may_stop, may_stop};
 pub use admin::security::{SecurityRequest, WantedKey};
 pub use api::{
     ActorView, AntiEntropyView, BlockView, BucketGroupView, BucketView, BucketsView, CacheView, ClockView, ClusterView,

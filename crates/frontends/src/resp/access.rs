@@ -3,7 +3,6 @@
 //! not exist.
 
 use torc_core::access::{Denied, Grant, Need, Permit, Rights, allows};
-use torc_core::base::features;
 use torc_redis::Caller;
 
 use crate::resp::host::Host;
@@ -93,37 +92,25 @@ pub(crate) fn audit(spec: &CommandSpec, args: Args<'_>, bucket: &str, host: &mut
 }
 
 /// What the leader needs to know of a client to run its script: its rights, and the database that it has selected.
-///
-/// # Errors
-/// NOPERM, if the script must be restricted to some channels and a leader may be too old to enforce that.
-pub(crate) fn caller(bucket: &str, database: Option<u64>, host: &dyn Host) -> Result<Option<Caller>, Refused> {
-    let rights = rights_of_caller(bucket, host)?;
-    // Older leaders can't read a caller's database.
-    Ok(match database {
-        Some(number) if host.has_feature(features::RELEASE_0_4) => {
-            Some(rights.unwrap_or(Caller::OPEN).in_database(number))
-        }
-        _ => rights,
-    })
+pub(crate) fn caller(bucket: &str, database: Option<u64>, host: &dyn Host) -> Option<Caller> {
+    let rights = rights_of_caller(bucket, host);
+    match database {
+        Some(number) => Some(rights.unwrap_or(Caller::OPEN).in_database(number)),
+        None => rights,
+    }
 }
 
 /// `None` if the script needs no restriction.
-fn rights_of_caller(bucket: &str, host: &dyn Host) -> Result<Option<Caller>, Refused> {
+fn rights_of_caller(bucket: &str, host: &dyn Host) -> Option<Caller> {
     if is_open(host) {
-        return Ok(None);
+        return None;
     }
     let has_all_channels = has(host, Need::Pattern(b"*"));
-    if !host.has_feature(features::ACCESS) {
-        // A client with all channels needs no restriction: older leaders, too, keep scripts off Sentinel's channels.
-        return has_all_channels
-            .then_some(None)
-            .ok_or_else(|| Refused::of("NOPERM until all nodes are upgraded, a script needs the grant 'channels:*'"));
-    }
     let may_write = has(host, Need::Write(bucket));
-    Ok(Some(match &host.identity().rights {
+    Some(match &host.identity().rights {
         Rights::Granted(grants) if !has_all_channels => Caller::new(may_write, grants.iter().filter_map(channels_of)),
         _ => Caller::new(may_write, has_all_channels.then_some("*")),
-    }))
+    })
 }
 
 fn channels_of(grant: &Grant) -> Option<String> {

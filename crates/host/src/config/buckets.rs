@@ -136,12 +136,8 @@ impl Config {
     /// The buckets of a cluster that this node founds with these members. The rest of the list is created as soon as it
     /// serves, and all members can read the settings.
     pub fn first_buckets(&self, founders: &[Member]) -> Vec<Bucket> {
-        let all_have = |feature: u64| founders.iter().all(|member| member.features & feature != 0);
-        let is_known = |bucket: &Bucket| {
-            (bucket.conflict != Conflict::Merge || all_have(features::MERGING))
-                && (bucket.api != Api::Etcd || all_have(features::ETCD))
-                && (!bucket.strict || all_have(features::RELEASE_0_6))
-        };
+        let is_upgraded = |member: &Member| member.features & features::RELEASE_0_6 != 0;
+        let is_known = |bucket: &Bucket| !bucket.strict || founders.iter().all(is_upgraded);
         let mut buckets = self.all_buckets();
         buckets.retain(|bucket| bucket.id.0 <= FOUNDING_ID_MAX && is_known(bucket));
         buckets

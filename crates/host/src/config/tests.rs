@@ -318,15 +318,15 @@ fn a_cluster_is_founded_with_the_listed_buckets() {
     assert_eq!(read(text).expect("legal").first_buckets(&[]), expected);
 }
 
-/// A founder of an older release could not read the cluster's first state.
+/// A founder of 0.5.0 could not read the cluster's first state.
 #[test]
-fn a_cluster_is_founded_with_a_merging_bucket_only_if_all_founders_know_those() {
-    use torc_core::base::features::MERGING;
-    let config = read("redis = 'available'\nbuckets = [{ name = 'votes', conflict = 'merge' }]").expect("legal");
-    let votes = Bucket::available(BucketId(16), "votes", Conflict::Merge);
+fn a_cluster_is_founded_with_a_strict_bucket_only_if_all_founders_know_those() {
+    let config = read("redis = 'available'\nbuckets = [{ name = 'votes', strict = true }]").expect("legal");
+    let mut votes = Bucket::available(BucketId(16), "votes", Conflict::Siblings);
+    votes.strict = true;
     let mut founders = [1, 2].map(|process| config.hello(process).member);
     assert!(config.first_buckets(&founders).contains(&votes));
-    founders[1].features &= !MERGING;
+    founders[1].features = torc_core::base::features::OF_0_5;
     assert_eq!(config.first_buckets(&founders), Bucket::initial());
     assert_eq!(config.listed_buckets(), [votes], "it is created later");
 }

@@ -20,8 +20,7 @@ pub struct StatsView {
     pub latency_bounds_us: Vec<u64>,
     /// The oldest first. A second in which the node did not run has none.
     pub samples: Vec<Sample>,
-    /// A bucket that is restored, or created under a used name, begins above this revision. Release 0.4.0 has none.
-    #[serde(default)]
+    /// A bucket that is restored, or created under a used name, begins above this revision.
     pub revision_clock: Option<u64>,
 }
 

@@ -27,7 +27,6 @@ pub struct ClusterView {
     pub groups: Vec<BucketGroupView>,
     pub blocked: Vec<Blocked>,
     pub nodes: Vec<NodeRow>,
-    /// Left out by nodes before release 0.5.0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub upgrade: Option<UpgradeView>,
 }
@@ -83,8 +82,7 @@ pub struct NodeRow {
     pub base_port: u16,
     pub dc: String,
     pub rack: String,
-    /// Its own name, unless it names a machine. Empty while a member runs release 0.3.0.
-    #[serde(default)]
+    /// Its own name, unless it names a machine.
     pub machine: String,
     pub capacity: u32,
     pub liveness: NodeLiveness,

@@ -50,7 +50,6 @@ pub struct StatusView {
     /// The findings, in sentences.
     pub warnings: Vec<String>,
     /// What needs an operator's attention, the most severe first.
-    #[serde(default)]
     pub findings: Vec<Finding>,
 }
 
@@ -313,7 +312,6 @@ pub struct PeerQueue {
     /// Reads that may be in flight to it.
     pub reads_max: u64,
     /// A running estimate of the 95th percentile of its read latency. 0 before its first answer.
-    #[serde(default)]
     pub read_p95_us: u64,
     /// It reports that its syncs are slow.
     pub says_slow: bool,

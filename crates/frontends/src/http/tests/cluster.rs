@@ -2,6 +2,7 @@
 //! group, the Raft group that keeps the cluster's state.
 
 use serde_json::{Value, json};
+use torc_core::base::features::{ALL, PREVIOUS};
 use torc_core::base::id::{BucketId, GroupId, NodeId};
 use torc_core::base::limits::BUCKETS_MAX;
 use torc_core::cluster::ring::Ring;
@@ -10,15 +11,14 @@ use torc_core::gossip::member::Usage;
 use torc_core::model::bucket::Bucket;
 use torc_core::raft::MemberId;
 
-use crate::http::admin::cluster::{MACHINES_UNKNOWN, Order, machine_may_stop};
-use crate::http::api::{BucketView, ClusterView, PlanView, RescueView};
+use crate::http::admin::cluster::Order;
+use crate::http::api::{BucketView, PlanView, RescueView};
 use crate::http::reply::HttpReply;
 use crate::http::reply::problem::Problem;
 use crate::http::route::{NodeRequest, Route};
 use crate::http::tests::documents::held;
 use crate::http::tests::hold::hold;
 use crate::http::tests::server::{Server, error, message};
-use crate::test_node::TestNode;
 
 fn four_nodes() -> Cluster {
     let members = ["n1", "n2", "n3", "n4"].map(Member::named);
@@ -56,20 +56,9 @@ fn put(cluster: &mut Cluster, name: &str, body: &Value) -> Result<Value, HttpRep
     ))
 }
 
-/// A member of release 0.3.0 names no machine, so it may be on any.
-#[test]
-fn no_machine_may_stop_during_an_upgrade() {
-    let node = TestNode::of_release(torc_core::base::features::OF_0_3, 7, 16, Bucket::initial()).core;
-    let refusal = machine_may_stop(&node);
-    assert_eq!(refusal.status, 409);
-    assert_eq!(message(&refusal), MACHINES_UNKNOWN);
-    assert_eq!(ClusterView::of("torc", &node).nodes[0].machine, "");
-}
-
 /// This is the request by which `torc import --all` of the previous release creates each bucket.
 #[test]
 fn no_import_creates_the_bucket_of_a_hold_before_the_upgrade_is_final() {
-    use torc_core::base::features::{ALL, PREVIOUS};
     let target = format!("/v1/buckets/{UPGRADE_MARKER}");
     let route = Server::new().route(&http::Method::PUT, &target, &[("if-none-match", "*")], b"{}");
     let Route::Node(NodeRequest::Order(order)) = route else {
@@ -108,61 +97,35 @@ fn a_put_changes_what_it_names_and_takes_back_what_a_get_shows() {
 }
 
 #[test]
-fn a_consistent_bucket_takes_a_pipeline_order_once_all_nodes_are_upgraded() {
-    use torc_core::base::features::{ALL, SPLIT_RECOVERY};
+fn a_consistent_bucket_takes_a_pipeline_order() {
     let refusal = |cluster: &mut Cluster, name, order| {
         let reply = put(cluster, name, &json!({ "pipeline_order": order })).expect_err(order);
         assert_eq!(reply.status, 400);
         String::from_utf8_lossy(&reply.body).into_owned()
     };
-    let mut old = having(ALL - SPLIT_RECOVERY);
     let mut new = having(ALL);
-    assert!(refusal(&mut old, "strong", "key").contains("once all nodes are upgraded"));
     assert!(refusal(&mut new, "default", "key").contains("only a consistent bucket"));
     assert!(refusal(&mut new, "strong", "slot").contains("can be connection or key"));
     let by_key = put(&mut new, "strong", &json!({ "pipeline_order": "key" })).expect("it is consistent");
     assert_eq!(by_key["pipeline_order"], "key");
     assert_eq!(put(&mut new, "strong", &json!({})).expect("nothing changes"), by_key);
-    // Restores and configuration files reach the cluster group without this route.
-    let bucket = new.bucket_named("strong").expect("it is there").clone();
-    let command = old.to_adjust(bucket, torc_core::cluster::ring::Wanted::Copies(3));
-    assert!(
-        old.apply(old.epoch() + 1, command)
-            .is_err_and(|why| why.to_string().contains("upgraded"))
-    );
-    for cluster in [&mut old, &mut new] {
-        let usual = put(cluster, "strong", &json!({ "pipeline_order": "connection" })).expect("the default");
-        assert_eq!(usual.get("pipeline_order"), None);
-    }
+    let usual = put(&mut new, "strong", &json!({ "pipeline_order": "connection" })).expect("the default");
+    assert_eq!(usual.get("pipeline_order"), None);
 }
 
 #[test]
-fn a_ttl_can_be_for_all_keys_once_the_upgrade_is_final() {
-    use torc_core::base::features::{ALL, OF_0_4};
+fn a_ttl_can_be_for_all_keys() {
     let for_all = json!({ "ttl_for": "all" });
-    let mut old = having(OF_0_4);
     let mut new = having(ALL);
-    let refusal = put(&mut old, "redis", &for_all).expect_err("0.4.0 could not read it");
-    assert!(String::from_utf8_lossy(&refusal.body).contains("torc cluster upgrade finalize"));
-    let changed = put(&mut new, "redis", &for_all).expect("the upgrade is final");
+    let changed = put(&mut new, "redis", &for_all).expect("it is valid");
     assert_eq!(changed["ttl_for"], "all");
     assert_eq!(put(&mut new, "redis", &json!({})).expect("nothing changes"), changed);
-    // Restores reach the cluster group without this route.
-    let bucket = new.bucket_named("redis").expect("it is there").clone();
-    let command = old.to_adjust(bucket, torc_core::cluster::ring::Wanted::Copies(3));
-    let refusal = old
-        .apply(old.epoch() + 1, command)
-        .expect_err("0.4.0 could not read it");
-    assert!(refusal.to_string().contains("'ttl_for'"));
-    for cluster in [&mut old, &mut new] {
-        let usual = put(cluster, "redis", &json!({ "ttl_for": "values" })).expect("the default");
-        assert_eq!(usual.get("ttl_for"), None);
-    }
+    let usual = put(&mut new, "redis", &json!({ "ttl_for": "values" })).expect("the default");
+    assert_eq!(usual.get("ttl_for"), None);
 }
 
 #[test]
 fn the_ttl_of_a_new_bucket_is_for_all_keys_and_a_copy_keeps_its_rule() {
-    use torc_core::base::features::{ALL, OF_0_4};
     let mut cluster = having(ALL);
     for conflict in ["lww", "merge"] {
         put(&mut cluster, conflict, &json!({ "conflict": conflict })).expect("it is valid");
@@ -173,15 +136,12 @@ fn the_ttl_of_a_new_bucket_is_for_all_keys_and_a_copy_keeps_its_rule() {
     assert_eq!(existing.get("ttl_for"), None);
     existing["name"] = "imported".into();
     assert_eq!(put(&mut cluster, "imported", &existing).expect("it is valid"), existing);
-    let unread = put(&mut having(OF_0_4), "b", &json!({ "conflict": "lww" })).expect("0.4.0 can read it");
-    assert_eq!(unread.get("ttl_for"), None);
 }
 
 #[test]
 fn an_available_bucket_can_be_strict_once_the_upgrade_is_final() {
-    use torc_core::base::features::{ALL, OF_0_5};
     let strict = json!({ "strict": true });
-    let mut old = having(OF_0_5);
+    let mut old = having(PREVIOUS);
     let mut new = having(ALL);
     let refusal = put(&mut old, "default", &strict).expect_err("0.5.0 could not read it");
     assert!(String::from_utf8_lossy(&refusal.body).contains("torc cluster upgrade finalize"));
@@ -203,23 +163,27 @@ fn an_available_bucket_can_be_strict_once_the_upgrade_is_final() {
 }
 
 #[test]
-fn a_bucket_can_merge_once_all_nodes_are_upgraded() {
-    use torc_core::base::features::{ALL, MERGING};
-    let mut old = having(ALL - MERGING);
+fn a_bucket_can_merge() {
     let mut new = having(ALL);
     let refusal = |cluster: &mut Cluster, name, conflict| {
         message(&put(cluster, name, &json!({ "conflict": conflict })).expect_err(conflict))
     };
-    assert!(refusal(&mut old, "votes", "merge").contains("once all nodes are upgraded"));
     assert!(refusal(&mut new, "votes", "crdt").contains("can be siblings, lww or merge"));
     assert!(refusal(&mut new, "redis", "merge").contains("conflict"));
-    let votes = put(&mut new, "votes", &json!({ "conflict": "merge" })).expect("all are upgraded");
+    let votes = put(&mut new, "votes", &json!({ "conflict": "merge" })).expect("it is valid");
     assert_eq!(votes["conflict"], "merge");
-    // Restores and configuration files reach the cluster group without this route.
-    let bucket = new.bucket_named("votes").expect("it is there").clone();
-    let command = old.to_create(bucket, torc_core::cluster::ring::Wanted::Copies(3));
-    let refused = old.apply(old.epoch() + 1, command);
-    assert!(refused.is_err_and(|why| why.to_string().contains("upgraded")));
+}
+
+/// An old cluster's state lacks features until all its members have started on this release.
+#[test]
+fn a_change_that_needs_a_missing_feature_says_what_it_waits_for() {
+    let reply = put(&mut having(0), "votes", &json!({ "conflict": "merge" })).expect_err("no feature is on");
+    assert_eq!(reply.status, 409);
+    assert!(message(&reply).contains("all members"));
+    assert_eq!(
+        Problem::from(torc_core::cluster::Refusal::TooOld).message,
+        message(&reply)
+    );
 }
 
 #[test]
@@ -405,18 +369,14 @@ fn a_plan_says_what_moves_how_long_that_takes_and_what_is_lost() {
 
 #[test]
 fn a_rescue_of_a_split_bucket_says_once_what_may_be_torn() {
-    use torc_core::base::features::{ALL, SPLIT_RECOVERY};
-    let older = ALL & !SPLIT_RECOVERY;
-    assert_eq!(mentions_in_a_rescue(ALL, "may be torn"), [1, 0]);
-    assert_eq!(mentions_in_a_rescue(ALL, "different libraries"), [0, 0]);
-    assert_eq!(mentions_in_a_rescue(older, "different libraries"), [1, 0]);
+    assert_eq!(mentions_in_a_rescue("may be torn"), [1, 0]);
 }
 
 /// How often the warnings of a rescue have these words: for a bucket that is split into groups, and for one that is
 /// not.
-fn mentions_in_a_rescue(features: u64, words: &str) -> [usize; 2] {
+fn mentions_in_a_rescue(words: &str) -> [usize; 2] {
     let members = ["n1", "n2", "n3"].map(|name| Member {
-        features,
+        features: ALL,
         ..Member::named(name)
     });
     let mut cluster = Cluster::found(7, 16, members.into(), Bucket::initial());

@@ -155,12 +155,9 @@ fn the_shells_documents_are_as_documented() {
         reachable: true,
         says_ready: true,
     });
-    let mut older = held(&status, "Status");
-    let peer = older["queues"]["peers"][0].as_object_mut().expect("a peer");
-    peer.remove("read_p95_us").expect("release 0.2.0 lacks it");
-    status.queues.peers[0].read_p95_us = 0;
+    let shown = held(&status, "Status");
     assert_eq!(
-        serde_json::from_value::<StatusView>(older).expect("it can be read"),
+        serde_json::from_value::<StatusView>(shown).expect("it can be read"),
         status
     );
     assert_eq!(HttpReply::healthy().status.as_u16(), 200);

@@ -49,8 +49,8 @@ impl Joined {
     }
 
     /// Joins `next` to `waiting`, which has not started, if they can run as one. Returns true if it did, and has then
-    /// taken the answer of `next`. `may_chain` says that all nodes know chains.
-    pub(crate) fn join(waiting: (&mut Command, &mut Answer), next: (&Command, &mut Answer), may_chain: bool) -> bool {
+    /// taken the answer of `next`.
+    pub(crate) fn join(waiting: (&mut Command, &mut Answer), next: (&Command, &mut Answer)) -> bool {
         let is_open = matches!(waiting.1, Answer::Joined(_)) || Self::takes(waiting.0, waiting.1);
         if !is_open || !Self::takes(next.0, next.1) {
             return false;
@@ -70,8 +70,7 @@ impl Joined {
             }),
         };
         let is_joined = joined.commands.len() < CHAIN_STEPS_MAX
-            && (joined.merge(&mut all.update, &next.update)
-                || (may_chain && joined.chain(&mut all.update, &next.update)));
+            && (joined.merge(&mut all.update, &next.update) || joined.chain(&mut all.update, &next.update));
         if is_joined {
             let next_answer = std::mem::replace(next_answer, Answer::Silent);
             joined.commands.push_back((next.clone(), next_answer));

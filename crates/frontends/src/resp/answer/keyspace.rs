@@ -67,9 +67,7 @@ struct Seen {
 /// Whom or what to ask next for a bucket's count.
 #[derive(Debug)]
 enum Question {
-    Leader,
-    /// The leaders of a split bucket.
-    Groups,
+    Leaders,
     Page(KeysStart),
 }
 
@@ -87,8 +85,7 @@ impl Keyspace {
             let count = known.map(|known| known.count).unwrap_or_default();
             let is_fresh = known.is_some_and(|known| known.is_fresh(now));
             let next = match bucket.mode {
-                Mode::Consistent if bucket.groups > 0 => host.is_founded(bucket.id).then_some(Question::Groups),
-                Mode::Consistent => host.is_founded(bucket.id).then_some(Question::Leader),
+                Mode::Consistent => host.is_founded(bucket.id).then_some(Question::Leaders),
                 Mode::Available => (is_named || !is_fresh).then_some(Question::Page(KeysStart::Beginning)),
             };
             Database {
@@ -179,12 +176,8 @@ impl Database {
     fn command(&self, options: Options) -> Option<Command> {
         let bucket = self.bucket;
         Some(match self.next.as_ref()? {
-            question @ (Question::Leader | Question::Groups) => {
+            Question::Leaders => {
                 let mut job = JobBuilder::pipeline();
-                // A leader of release 0.2 knows only DBSIZE. In a split bucket the call would end after that command.
-                if matches!(question, Question::Leader) {
-                    job.push(["dbsize"]);
-                }
                 job.push(["torc.keyspace"]);
                 let job = job.finish();
                 let wait_ms = 0;
@@ -207,9 +200,8 @@ impl Database {
     /// Takes the count from a leader's replies. Like `on_page`, it returns for how many milliseconds the count may be
     /// reused.
     fn on_replies(&mut self, replies: &[Reply]) -> Option<u64> {
-        let numbers = match replies {
-            [.., Reply::Array(numbers)] => numbers,
-            others => others,
+        let [.., Reply::Array(numbers)] = replies else {
+            return None;
         };
         let number = |at: usize| match numbers.get(at) {
             Some(Reply::Integer(number)) => u64::try_from(*number).ok(),

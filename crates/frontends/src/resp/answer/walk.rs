@@ -4,7 +4,6 @@
 use std::borrow::Cow;
 
 use bytes::Bytes;
-use torc_core::base::features;
 use torc_core::base::limits::{CURSOR_DROPPED_BITS, PAGE_ITEMS_MAX};
 use torc_core::base::time::Wall;
 use torc_core::model::command::{Command, KeysStart};
@@ -17,9 +16,8 @@ use crate::resp::answer::{Answer, Next, TtlForm};
 use crate::resp::host::scope::Scope;
 use crate::resp::matcher::keep_matching;
 
-/// The bit that marks a *short* cursor. Clients keep cursors in doubles or signed integers, which can't hold a 64-bit
-/// hash, so a short cursor is this bit with only the hash's high bits below it. Any other number is a whole hash, as
-/// release 0.2 gives them. That release takes a short cursor for the beginning of the walk, so it misses no key either.
+/// The bit that marks a cursor. Clients keep cursors in doubles or signed integers, which can't hold a 64-bit hash, so
+/// a cursor is this bit with only the hash's high bits below it. Any other number is taken for a whole hash.
 const SHORT_CURSOR: u64 = 1 << (u64::BITS - CURSOR_DROPPED_BITS);
 
 /// SCAN: how many keys a page has, and which of them are shown.
@@ -48,13 +46,11 @@ impl Scan {
         }
     }
 
-    /// The cursor for a page's `next_hash`. `is_short` says that all nodes understand short cursors. A whole hash that
-    /// looks like one is shortened regardless.
-    fn cursor_of(above: u64, is_short: bool) -> u64 {
+    /// The cursor for a page's `next_hash`.
+    fn cursor_of(above: u64) -> u64 {
         match above {
             0 => 0,
-            _ if is_short || above / SHORT_CURSOR == 1 => SHORT_CURSOR | ((above + 1) >> CURSOR_DROPPED_BITS),
-            _ => above,
+            _ => SHORT_CURSOR | ((above + 1) >> CURSOR_DROPPED_BITS),
         }
     }
 }
@@ -157,13 +153,7 @@ impl Walk {
             (None, _) => None,
         };
         let Some(start) = start else {
-            self.finish(
-                Scan::cursor_of(
-                    page.next_hash.unwrap_or_default(),
-                    cx.host.has_feature(features::SHORT_CURSORS),
-                ),
-                cx,
-            );
+            self.finish(Scan::cursor_of(page.next_hash.unwrap_or_default()), cx);
             return Ok(Next::Done);
         };
         Ok(Next::Ask(self.page(start), Answer::Walk(self)))

@@ -109,13 +109,6 @@ impl Call<'_> {
             .map_err(|denied| access::refusal(self.spec, &denied, self.host))
     }
 
-    /// # Errors
-    /// Some member lacks the feature.
-    pub(crate) fn need_feature(&self, feature: u64, what: &str) -> Result<(), Refused> {
-        let refused = || Refused::of(format!("ERR {what} works once all nodes are upgraded"));
-        self.host.has_feature(feature).then_some(()).ok_or_else(refused)
-    }
-
     /// The key in word `index` of the connection's bucket.
     ///
     /// # Errors

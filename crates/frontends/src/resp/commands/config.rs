@@ -6,7 +6,6 @@ use std::sync::atomic::AtomicI64;
 use std::sync::atomic::Ordering::Relaxed;
 
 use torc_core::access::Need;
-use torc_core::base::features;
 use torc_core::base::limits::VALUE_BYTES_MAX;
 use torc_core::model::bucket::{Durability, StorageClass};
 use torc_redis::notifications::{events_text, parse_events};
@@ -184,9 +183,6 @@ fn write(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
         if events > Some(0) && call.consistent_bucket().is_none() {
             return Err(call.needs_agreement(EVENTS));
         }
-        events
-            .map(|_| call.need_feature(features::KEYSPACE, EVENTS))
-            .transpose()?;
         call.host.audit("config set", "");
     }
     changes

@@ -6,7 +6,6 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use torc_core::access::{DEFAULT_USER, Need};
-use torc_core::base::features;
 use torc_redis::CLIENTS_CHANNEL;
 
 use crate::resp::access;
@@ -188,16 +187,15 @@ fn send(call: &mut Call<'_>, order: ClientOrder, ids: Vec<u64>) -> Result<usize,
     let found = ids.into_iter().map(|id| (id, call.session.shared.mailboxes.find(id)));
     let (here, elsewhere): (Vec<_>, Vec<_>) = found.partition(|(_, mailbox)| mailbox.is_some());
     let elsewhere = Vec::from_iter(elsewhere.into_iter().map(|(id, _)| id));
-    if !elsewhere.is_empty() {
-        call.need_feature(features::KEYSPACE, "an order to the clients of other nodes")?;
-        if !call.host.publish(
+    if !elsewhere.is_empty()
+        && !call.host.publish(
             &Bytes::from_static(CLIENTS_CHANNEL),
             order.message(&elsewhere).as_bytes(),
-        ) {
-            return Err(Refused::of(
-                "BUSY too many messages wait for the other nodes; send it again in a moment",
-            ));
-        }
+        )
+    {
+        return Err(Refused::of(
+            "BUSY too many messages wait for the other nodes; send it again in a moment",
+        ));
     }
     Ok(elsewhere.len()
         + here

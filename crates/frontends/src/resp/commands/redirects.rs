@@ -4,7 +4,6 @@
 use std::net::{IpAddr, SocketAddr};
 
 use bytes::Bytes;
-use torc_core::base::features;
 use torc_redis::CLIENTS_CHANNEL;
 use torc_txn::slots::slot_of;
 
@@ -30,10 +29,8 @@ pub(super) fn record_cluster_client(call: &mut Call<'_>) {
         return;
     };
     call.session.shared.redirects.record(host, call.host.now());
-    if call.host.has_feature(features::KEYSPACE) {
-        let channel = Bytes::from_static(CLIENTS_CHANNEL);
-        call.host.publish(&channel, Redirects::message(host).as_bytes());
-    }
+    let channel = Bytes::from_static(CLIENTS_CHANNEL);
+    call.host.publish(&channel, Redirects::message(host).as_bytes());
 }
 
 /// The error that sends the client elsewhere with this command, if it is not to run here.

@@ -3,7 +3,6 @@
 
 use bytes::Bytes;
 use torc_core::access::Need;
-use torc_core::base::features;
 use torc_core::base::id::BucketId;
 use torc_core::model::command::UpdateKey;
 use torc_core::model::keyspace::Update;
@@ -40,7 +39,7 @@ pub(crate) fn eval_sha(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
 
 /// `SCRIPT LOAD script`, `SCRIPT EXISTS sha…`, `SCRIPT FLUSH [SYNC | ASYNC]`
 pub(crate) fn script(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
-    let bucket = bucket_with_scripts(call)?;
+    let bucket = call.bucket()?.id;
     let args = call.args;
     if args.is(1, "load") && args.len() == 3 {
         source_of(&args.bytes(2), false)?;
@@ -66,15 +65,8 @@ pub(crate) fn script(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     Ok(CommandPlan::Replied)
 }
 
-fn bucket_with_scripts(call: &mut Call<'_>) -> Result<BucketId, Refused> {
-    if !call.host.has_feature(features::RELEASE_0_5) {
-        return Err(call.needs_agreement(call.spec.name));
-    }
-    Ok(call.bucket()?.id)
-}
-
 fn bucket_of_one_key(call: &mut Call<'_>) -> Result<BucketId, Refused> {
-    let bucket = bucket_with_scripts(call)?;
+    let bucket = call.bucket()?.id;
     match call.args.integer(2)? {
         keys if keys < 0 => Err(Refused::of("ERR Number of keys can't be negative")),
         keys if keys > call.args.len() as i64 - 3 => {

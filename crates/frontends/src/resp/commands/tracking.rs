@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use torc_core::access::Need;
-use torc_core::base::features;
 use torc_redis::Reply;
 
 use crate::resp::answer::Answer;
@@ -28,7 +27,6 @@ pub(super) fn tracking(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     } else if !call.args.is(2, "on") {
         return Err(Refused::SYNTAX);
     }
-    call.need_feature(features::KEYSPACE, "CLIENT TRACKING")?;
     let session = &*call.session;
     let host = &*call.host;
     let mailbox = match options.redirect {

@@ -3,7 +3,6 @@
 //! its sync: also short transactions, and the commands on both sides of a `PING` or a `PUBLISH`.
 
 use torc_core::access::Permit;
-use torc_core::base::features;
 use torc_core::base::id::BucketId;
 use torc_core::base::time::Wall;
 use torc_redis::{Caller, JobBuilder, JobLimits};
@@ -54,11 +53,8 @@ impl Connection {
     ) {
         let caller = spec
             .has(SCRIPT)
-            .then(|| access::caller(self.session.bucket_name(host.catalog()), self.session.selected(), host));
-        let caller = match caller.transpose() {
-            Ok(caller) => caller.flatten(),
-            Err(refused) => return self.refuse(&refused),
-        };
+            .then(|| access::caller(self.session.bucket_name(host.catalog()), self.session.selected(), host))
+            .flatten();
         let bytes = bytes + caller.as_ref().map_or(0, Caller::bytes);
         if bytes > JobLimits::SMALL.job_bytes && bytes > host.job_limits().job_bytes {
             return self.refuse(&Refused::job_too_large("command", host.job_limits()));
@@ -149,7 +145,6 @@ impl Connection {
         let may_nest = is_short
             && !transaction.needs_own_job
             && self.session.watches.is_empty()
-            && host.has_feature(features::RELEASE_0_5)
             && self.session.readable_consistent_bucket(host).is_some();
         if !may_nest {
             return false;

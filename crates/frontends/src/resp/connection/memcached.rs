@@ -171,10 +171,7 @@ impl Connection {
                 bucket.name
             )));
         }
-        let is_served = host.has_feature(features::KEYSPACE);
-        is_served
-            .then_some(())
-            .ok_or(Refused::of("memcached is served once all nodes are upgraded"))
+        Ok(())
     }
 
     fn authenticate_memcached(&mut self, user: Option<&[u8]>, key: &[u8], host: &mut dyn Host) {

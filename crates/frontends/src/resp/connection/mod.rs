@@ -27,7 +27,6 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::BytesMut;
-use torc_core::base::features;
 use torc_core::model::bucket::Catalog;
 use torc_core::model::command::Command;
 use torc_core::model::outcome::Outcome;
@@ -287,11 +286,8 @@ impl Connection {
         if may_start && let Some(outcome) = host.answer_now(&command) {
             return self.answered(order, answer, outcome, bytes, host);
         }
-        let may_join = Joined::takes(&command, &answer) && host.has_feature(features::JOINED_HSETS);
-        let join = |waiting: &mut _, its_answer: &mut _| {
-            let may_chain = host.has_feature(features::RELEASE_0_5);
-            Joined::join((waiting, its_answer), (&command, &mut answer), may_chain)
-        };
+        let may_join = Joined::takes(&command, &answer);
+        let join = |waiting: &mut _, its_answer: &mut _| Joined::join((waiting, its_answer), (&command, &mut answer));
         if may_join && !may_start && self.pending.join_last(bytes + Joined::COMMAND_BYTES, join) {
             return;
         }

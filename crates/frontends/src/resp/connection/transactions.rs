@@ -132,10 +132,7 @@ impl Connection {
     /// `None` unless the connection's bucket is available, and all nodes run programs in such a one.
     fn program_scope(&mut self, host: &dyn Host) -> Option<(Arc<Bucket>, Scope)> {
         let bucket = Arc::clone(self.session.bucket(host.catalog()).ok()?);
-        let feature = match bucket.conflict {
-            Conflict::Merge => features::RELEASE_0_5,
-            Conflict::Lww | Conflict::Siblings => features::RELEASE_0_6,
-        };
+        let runs_programs = bucket.conflict == Conflict::Merge || host.has_feature(features::RELEASE_0_6);
         let scope = Scope {
             bucket: bucket.id,
             keeps_siblings: bucket.conflict == Conflict::Siblings,
@@ -143,7 +140,7 @@ impl Connection {
             command: "exec",
             since: host.now(),
         };
-        (bucket.mode == Mode::Available && host.has_feature(feature)).then_some((bucket, scope))
+        (bucket.mode == Mode::Available && runs_programs).then_some((bucket, scope))
     }
 
     /// Handles an outcome of the groups at the front.

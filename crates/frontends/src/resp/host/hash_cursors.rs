@@ -6,8 +6,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use bytes::Bytes;
 use torc_core::base::id::BucketId;
 
-/// The width of a cursor. Clients keep cursors in doubles, which hold 53 bits. Also, a node of release 0.2 walks fields
-/// by a 64-bit hash, and takes so small a number for the beginning of the walk for all but one field in a million.
+/// The width of a cursor. Clients keep cursors in doubles, which hold 53 bits.
 const CURSOR_BITS: u32 = 44;
 /// How many field names a node caches. They take 4 MiB if each has the greatest length.
 const ENTRIES: usize = 4_096;

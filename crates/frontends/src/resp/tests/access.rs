@@ -118,32 +118,13 @@ fn an_anonymous_client_loses_everything_with_a_wrong_key() {
 }
 
 #[test]
-fn a_job_names_its_caller_only_if_all_leaders_know_callers() {
-    let script = "SELECT 1\r\nEVAL x 0";
-    let plain: Vec<_> = Job::of(&[b"EVAL", b"x", b"0"]).commands().collect();
-    let sent = |mut client: Client, has_old_member| {
-        client.world.has_old_member = has_old_member;
-        client.ask(script);
+fn a_job_names_its_caller() {
+    let sent = |mut client: Client| {
+        client.ask("SELECT 1\r\nEVAL x 0");
         last_job(&client).commands().collect::<Vec<_>>()
     };
-    assert_eq!(sent(Client::new(), true), plain);
-    assert_eq!(sent(Client::new(), false)[0][0], "\0EVAL o1");
-    assert_eq!(sent(keyless(Rights::Anonymous), true), plain);
-    assert_eq!(sent(user("a,write:*,channels:*"), true), plain);
-    assert_eq!(
-        sent(user("a,write:*,channels:b*,channels:c"), false)[0][0],
-        "\0EVAL w1 b* c"
-    );
-
-    let mut client = user("a,write:*,channels:b*");
-    client.world.has_old_member = true;
-    assert!(
-        client
-            .ask(script)
-            .starts_with("+OK\r\n-NOPERM until all nodes are upgraded")
-    );
-    assert!(client.ask("MULTI\r\nEVAL x 0\r\nEXEC").contains("-EXECABORT"));
-    assert!(client.world.submitted.is_empty());
+    assert_eq!(sent(Client::new())[0][0], "\0EVAL o1");
+    assert_eq!(sent(user("a,write:*,channels:b*,channels:c"))[0][0], "\0EVAL w1 b* c");
 }
 
 #[test]

@@ -37,7 +37,7 @@ pub(crate) struct World {
     pub run_in_parts: Vec<&'static str>,
     pub hash_cursors: HashCursors,
     pub discovery: Arc<Discovery>,
-    /// Some member is of release 0.2.
+    /// Some member is of the previous release.
     pub has_old_member: bool,
     pub identity: Identity,
     /// Command and bucket of each line of the audit log.

@@ -313,16 +313,13 @@ fn hsets_that_wait_for_one_key_run_as_one_update_and_answer_as_if_alone() {
         "HGET h b",
         "HSET h b 6",
     ];
-    for (has_old_member, submitted) in [(false, 4), (true, 7)] {
-        let mut client = Client::new();
-        client.world.has_old_member = has_old_member;
-        give(&mut client, &lines);
-        client.settle();
-        assert_eq!(client.taken(), ":1\r\n:1\r\n:0\r\n:0\r\n:1\r\n$1\r\n4\r\n:0\r\n");
-        assert_eq!(client.world.submitted.len(), submitted);
-        client.script("HMGET h a b c => *3|$1|3|$1|6|$1|5");
-        assert_eq!(client.connection.held_bytes(), 0);
-    }
+    let mut client = Client::new();
+    give(&mut client, &lines);
+    client.settle();
+    assert_eq!(client.taken(), ":1\r\n:1\r\n:0\r\n:0\r\n:1\r\n$1\r\n4\r\n:0\r\n");
+    assert_eq!(client.world.submitted.len(), 4);
+    client.script("HMGET h a b c => *3|$1|3|$1|6|$1|5");
+    assert_eq!(client.connection.held_bytes(), 0);
 }
 
 #[test]
@@ -395,16 +392,14 @@ fn updates_of_one_key_that_arrive_together_run_as_a_chain_and_answer_as_if_alone
 }
 
 #[test]
-fn a_chain_is_bounded_and_waits_for_the_upgrade() {
+fn a_chain_is_bounded() {
     let pairs = ["HSET h a 1, HDEL h a"; 20].join(", ");
     let ones = [":1"; 40].join(" ");
     let mut client = Client::new();
-    assert_eq!(run_together(&mut client, &pairs), (ones.clone(), 2));
+    assert_eq!(run_together(&mut client, &pairs), (ones, 2));
     let long = format!("HSET h a {}", "x".repeat(9_000));
     let lines = format!("{long}, HDEL h a, {long}, HDEL h a");
     assert_eq!(run_together(&mut client, &lines), (":1 :1 :1 :1".into(), 2));
-    client.world.has_old_member = true;
-    assert_eq!(run_together(&mut client, &pairs), (ones, 40));
     assert_eq!(client.connection.held_bytes(), 0);
 }
 

@@ -57,8 +57,6 @@ fn the_commands_on_one_key_take_one_request() {
     }
     assert_eq!(client.connection.held_bytes(), 0);
     assert!(client.ask("INFO errorstats").contains("errorstat_WRONGTYPE:count=1"));
-    client.world.has_old_member = true;
-    assert_eq!(exec(&mut client, "GET a, DEL a"), ("*2|$1|3|:1|".into(), 2));
 }
 
 #[test]

@@ -225,14 +225,12 @@ fn a_scan_shows_every_key_exactly_once() {
     }
     let mut seen = Vec::new();
     let mut cursor = "0".to_owned();
-    for page in 0.. {
-        // During an upgrade, a walk meets nodes that give cursors of both kinds.
-        client.world.has_old_member = page % 3 == 0;
+    loop {
         let answer = client.ask(&format!("SCAN {cursor} COUNT 7"));
         let mut lines = answer.split("\r\n");
         cursor = lines.nth(2).expect("a cursor").to_owned();
         let fits_a_double = cursor.parse::<u64>().expect("a number") < 1 << f64::MANTISSA_DIGITS;
-        assert!(fits_a_double || client.world.has_old_member, "{cursor}");
+        assert!(fits_a_double, "{cursor}");
         seen.extend(lines.filter(|line| line.starts_with("key:")).map(str::to_owned));
         if cursor == "0" {
             break;

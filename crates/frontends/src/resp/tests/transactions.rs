@@ -65,9 +65,10 @@ fn the_commands_on_one_key_are_one_update_whatever_comes_between_them() {
         }
         client.world.has_old_member = true;
         assert_eq!(exec(&mut client, "GET k, DEL k").0, "*2|$1|v|:1|");
-        assert!(
-            !programs(&mut client).contains('k'),
-            "an old node would refuse a program"
+        assert_eq!(
+            programs(&mut client).contains('k'),
+            conflict == Conflict::Merge,
+            "a node of 0.5.0 runs programs only in a merging bucket"
         );
         assert_eq!(client.connection.held_bytes(), 0);
     }

@@ -2,7 +2,6 @@
 //! needs gets no such yes, and may stop once that fails no request that waiting could save.
 
 use serde_json::Value;
-use torc_frontends::findings::table::DISK_FULL;
 
 use crate::kubernetes::exec::Exit;
 
@@ -15,39 +14,10 @@ pub async fn ask(name: &str, run: impl AsyncFn(&[&str]) -> Result<Exit, String>)
     let error = last_document(&text);
     let message = error["message"].as_str().unwrap_or(&text);
     let awaited = error["wait_for"].as_array();
-    if error["error"] != "change_refused" || awaited.is_some_and(|nodes| !nodes.is_empty()) {
+    if error["error"] != "change_refused" || !awaited.is_some_and(Vec::is_empty) {
         return Err(format!("may-stop says: {message}"));
     }
-    // Nodes of release 0.4.0 name only the first bucket that needs them, so there all other nodes must be fit.
-    if awaited.is_none() {
-        match run(&["torc", "cluster", "status", "--json"]).await? {
-            Exit::Success(status) => check_others(name, &last_document(&status))?,
-            Exit::Failure(why) => return Err(format!("`torc cluster status` fails in {name}: {why}")),
-        }
-    }
     Ok(format!("although {message}"))
-}
-
-/// Fails if the cluster's status shows another member as away or full. That their pods are ready is known.
-fn check_others(name: &str, status: &Value) -> Result<(), String> {
-    let nodes = status["nodes"]
-        .as_array()
-        .ok_or("`torc cluster status` lists no nodes")?;
-    let findings = status["findings"].as_array().into_iter().flatten();
-    let of_disks = findings.filter(|finding| finding["name"] == DISK_FULL.name);
-    let full = Vec::from_iter(of_disks.filter_map(|finding| finding["nodes"].as_array()).flatten());
-    for node in nodes
-        .iter()
-        .filter(|node| node["name"] != name && node["state"] != "removed")
-    {
-        let other = node["name"].as_str().unwrap_or_default();
-        if full.contains(&&node["name"]) || node["liveness"] != "alive" {
-            return Err(format!(
-                "{name} stays while another node is away or full; wait for {other}"
-            ));
-        }
-    }
-    Ok(())
 }
 
 /// The last line that is JSON, or null. Warnings may stand around it.
@@ -64,11 +34,8 @@ mod tests {
     use super::*;
 
     /// The verdict on t-1, after a refusal of `may-stop`.
-    fn verdict(refusal: &Value, status: &Value) -> Result<String, String> {
-        let run = async |command: &[&str]| match command[2] {
-            "may-stop" => Ok(Exit::Failure(format!("a warning\n{refusal}"))),
-            _ => Ok(Exit::Success(status.to_string())),
-        };
+    fn verdict(refusal: &Value) -> Result<String, String> {
+        let run = async |_: &[&str]| Ok(Exit::Failure(format!("a warning\n{refusal}")));
         ask("t-1", run).now_or_never().expect("nothing waits")
     }
 
@@ -87,25 +54,8 @@ mod tests {
             ("unavailable", Value::Null, Err("may-stop says: why".into())),
         ] {
             let refusal = json!({"error": error, "message": "why", "wait_for": awaited});
-            assert_eq!(verdict(&refusal, &Value::Null), expected);
+            assert_eq!(verdict(&refusal), expected);
         }
-        assert!(verdict(&json!("change_refused"), &Value::Null).is_err());
-    }
-
-    #[test]
-    fn such_a_node_of_the_previous_release_stops_only_if_all_others_are_fit() {
-        let refusal = json!({"error": "change_refused", "message": "why"});
-        for (liveness, full, may_stop) in [
-            ("alive", "t-1", true),
-            ("alive", "t-0", false),
-            ("suspect", "t-1", false),
-        ] {
-            let status = json!({
-                "nodes": [{"name": "t-0", "liveness": liveness}, {"name": "t-1", "liveness": "alive"}],
-                "findings": [{"name": "disk_full", "nodes": [full]}],
-            });
-            assert_eq!(verdict(&refusal, &status).is_ok(), may_stop, "{status}");
-        }
-        assert!(verdict(&refusal, &Value::Null).is_err());
+        assert!(verdict(&json!("change_refused")).is_err());
     }
 }

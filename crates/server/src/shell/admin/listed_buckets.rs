@@ -10,7 +10,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use torc_core::base::features;
 use torc_core::cluster::ring::Wanted;
 use torc_core::cluster::{BucketHistory, Cluster, Command, NameUse, RevisionClock};
 use torc_core::model::bucket::Bucket;
@@ -22,7 +21,7 @@ use crate::shell::admin::orders::revision_stamp;
 use crate::shell::state::Shell;
 
 const FILE: &str = "buckets";
-/// A copy of the file. Release 0.4.0 rewrites `FILE` without the fields about revisions, and leaves the copy alone.
+/// A copy that release 0.5.0 wrote. After a return to 0.4.0, only it has the fields about revisions.
 const COPY: &str = "revisions";
 
 /// The pause before the list is tried again, if there was no majority or the group would refuse all its buckets.
@@ -217,9 +216,7 @@ fn is_as_listed(bucket: &Bucket, listed: &Bucket) -> bool {
 /// The command that creates the bucket, or why the group would refuse it.
 async fn creation_of(shell: &Shell, bucket: &Bucket, cluster: &Arc<Cluster>) -> Result<Command, String> {
     let mut bucket = bucket.clone();
-    if cluster.has_feature(features::RELEASE_0_5) {
-        bucket.let_ttl_cover_all();
-    }
+    bucket.let_ttl_cover_all();
     let cluster = Arc::clone(cluster);
     let stamp = revision_stamp(shell);
     stamp(&mut bucket, &cluster);
@@ -277,9 +274,6 @@ fn write(dir: &Path, cluster: u64, remembered: Remembered) -> io::Result<()> {
         is_assumed,
     };
     let text = serde_json::to_string(&stored)?;
-    if is_assumed || clock != RevisionClock::default() {
-        replace_file(dir, COPY, &text)?;
-    }
     replace_file(dir, FILE, &text)
 }
 

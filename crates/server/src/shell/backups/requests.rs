@@ -9,7 +9,6 @@ use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 use torc_backup::restore::{self, Backups, PlannedRestore as Planned};
 use torc_backup::{Error, Worker, save};
-use torc_core::base::features;
 use torc_core::base::time::Wall;
 use torc_core::cluster::backups::{CANCELLED, Job, JobChange, JobKind, Task};
 use torc_core::cluster::{Cluster, Command};
@@ -264,7 +263,6 @@ async fn idle_cluster(shell: &Shell) -> Result<Arc<Cluster>, Problem> {
             "the {} {} runs; wait for it with `torc backup status --wait`, or end it with `torc backup cancel`",
             job.kind, job.backup
         ),
-        _ if !cluster.has_feature(features::FEED) => "backups can be used once all nodes are upgraded".into(),
         _ => return Ok(cluster),
     };
     Err(Problem::new(Code::ChangeRefused, text))

@@ -94,10 +94,6 @@ impl DeliveryQueue {
             message,
             bucket,
         } = publication;
-        // Clients may not publish on Sentinel's channels, but a node of an older release lets them.
-        if torc_redis::is_sentinel_channel(channel) {
-            return;
-        }
         if *channel == torc_redis::CLIENTS_CHANNEL {
             self.clients.resp.mailboxes.on_message(message);
             self.clients.resp.redirects.on_message(message, now);

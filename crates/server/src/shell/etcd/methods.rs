@@ -8,7 +8,6 @@ use futures_util::StreamExt;
 use futures_util::stream::{iter, try_unfold};
 use http::HeaderMap;
 use prost::Message;
-use torc_core::base::features;
 use torc_core::model::command::LeaderWait;
 use torc_etcd::client::{Call, Deleting};
 use torc_etcd::protocol::messages::cluster::{AuthStatusResponse, AuthenticateRequest};
@@ -85,10 +84,7 @@ async fn answer_once(
         Method::Range => return ranges::range(bucket, guard, &request, requests).await,
         Method::RangeStream => return ranges::range_stream(bucket, guard, &request, requests.held),
         Method::Snapshot => return Box::pin(snapshot::answer(bucket, guard, requests.held)).await,
-        Method::DeleteRange
-            if bucket.shard.ring().cluster().has_feature(features::RELEASE_0_5)
-                && let Some(deleting) = Deleting::new(&request)? =>
-        {
+        Method::DeleteRange if let Some(deleting) = Deleting::new(&request)? => {
             guard.may_write()?;
             Box::pin(delete(&bucket, deleting)).await?
         }

@@ -30,11 +30,6 @@ fn operations(node: &Node, exposition: &mut Exposition) {
             stats.read_repairs,
         ),
         (
-            "torc_batched_reads_restarted",
-            "Reads that took a second round trip, since a batch of release 0.4.0 did not answer them",
-            stats.batched_reads_restarted,
-        ),
-        (
             "torc_write_backs",
             "Strict reads that wrote back before they answered",
             stats.write_backs,

@@ -10,7 +10,6 @@ use http::{HeaderMap, Method, StatusCode};
 use tokio::sync::{Semaphore, oneshot};
 use tokio::time::timeout;
 use torc_core::access::Rights;
-use torc_core::base::features;
 use torc_core::base::id::NodeId;
 use torc_core::protocol::relay::Relay;
 use torc_core::protocol::wire::encode_relay_frame;
@@ -30,19 +29,12 @@ static ANSWERING: Semaphore = Semaphore::const_new(64);
 /// Why it can't be asked.
 pub async fn ask(shell: &Shell, name: &str, path: &str, rights: &Rights) -> Result<HttpReply, Problem> {
     let ring = shell.shared.ring();
-    let found = ring
-        .cluster()
-        .named(name)
-        .and_then(|id| Some((id, ring.cluster().member(id)?)));
-    let Some((node, member)) = found else {
+    let Some(node) = ring.cluster().named(name) else {
         let text = format!("no member is named '{name}'; GET /v1/cluster lists them");
         return Err(Problem::new(Code::NotFound, text));
     };
     if node == shell.shared.id {
         return Ok(answer(shell, path, rights).await);
-    } else if member.features & features::ACCESS == 0 {
-        let text = format!("the release of '{name}' takes no relayed requests; ask at its own HTTP port");
-        return Err(Problem::new(Code::ChangeRefused, text));
     }
     let relays = &shell.relays;
     relays.last.update(|last| last.wrapping_add(1));

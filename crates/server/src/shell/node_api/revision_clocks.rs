@@ -46,7 +46,6 @@ async fn synchronize_with(shell: &Shell, member: &str) {
         );
         return;
     };
-    // Release 0.4.0 has no revision clock.
     let stats = serde_json::from_slice::<StatsView>(&reply.body);
     if let Some(reading) = stats.ok().and_then(|stats| stats.revision_clock) {
         shell.engine.borrow_mut().decisions.revision_clock.on_reading(reading);

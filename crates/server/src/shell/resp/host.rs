@@ -129,7 +129,7 @@ impl Host for RespHost<'_> {
     }
 
     fn job_limits(&self) -> JobLimits {
-        Budget::of(self.shard.shared.config.memory_max.0).job_limits(self.ring.cluster())
+        Budget::of(self.shard.shared.config.memory_max.0).job_limits()
     }
 
     fn discovery(&self) -> Arc<Discovery> {

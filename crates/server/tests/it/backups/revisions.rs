@@ -114,10 +114,10 @@ fn revisions_rise_where_a_node_without_its_list_of_names_creates_a_listed_bucket
     revision_above(&cluster, last);
 }
 
-/// Release 0.4.0 writes only three fields of the list, so the node forgot how far a restore had raised the revisions.
+/// Release 0.4.0 wrote only three fields of the list. The others are in the copy that 0.5.0 has left.
 #[test]
 #[ignore = "takes seconds: cargo xtask ci tests"]
-fn revisions_rise_after_the_previous_release_has_rewritten_the_list_of_names() {
+fn revisions_rise_after_an_old_release_has_rewritten_the_list_of_names() {
     let target = Target::new();
     let mut cluster = with_ports(target.cluster(1, ""));
     Gateway::at(&cluster[0], "k8s").put("k", "v");
@@ -128,6 +128,7 @@ fn revisions_rise_after_the_previous_release_has_rewritten_the_list_of_names() {
     cluster[0].stop();
     let path = cluster[0].dir.join("buckets");
     let text = std::fs::read(&path).expect("the node has written it");
+    std::fs::write(cluster[0].dir.join("revisions"), &text).expect("written");
     let mut fields: serde_json::Map<_, _> = serde_json::from_slice(&text).expect("an object");
     fields.retain(|name, _| ["cluster", "complete_to", "names"].contains(&name.as_str()));
     std::fs::write(path, serde_json::to_vec(&fields).expect("JSON")).expect("written");

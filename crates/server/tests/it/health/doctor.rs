@@ -1,6 +1,5 @@
 //! `torc doctor`: the machine, with the rights of the node's account, and its cluster.
 
-use std::io::{Read, Write};
 use std::net::TcpListener;
 use std::os::unix::fs::{PermissionsExt, chown};
 use std::path::Path;
@@ -10,7 +9,7 @@ use serde_json::Value;
 use torc_frontends::findings::{Kind, table};
 
 use super::{WAIT, restart_with, small};
-use crate::harness::{Cluster, Node, TOKEN, TORC, eventually, on_a_terminal, write_secret};
+use crate::harness::{Cluster, Node, TOKEN, TORC, eventually, write_secret};
 
 const NOBODY: u32 = 65_534;
 
@@ -243,30 +242,4 @@ fn root_checks_with_the_rights_of_the_account_that_owns_the_data() {
         0,
         "the probe is deleted"
     );
-}
-
-#[test]
-#[ignore = "needs Python: cargo xtask ci tests"]
-fn the_warnings_of_a_node_without_findings_still_need_attention() {
-    let cluster = Cluster::start(&small(1));
-    let mut status = cluster[0].json("/v1/status");
-    status.as_object_mut().expect("an object").remove("findings");
-    let older = TcpListener::bind("127.0.0.1:0").expect("a port");
-    let address = older.local_addr().expect("an address").to_string();
-    std::thread::spawn(move || {
-        let body = status.to_string();
-        for mut stream in older.incoming().map_while(Result::ok) {
-            while stream.read(&mut [0; 4_096]).is_ok_and(|read| read > 0) {
-                let head = format!("HTTP/1.1 200 OK\r\ncontent-length: {}\r\n\r\n", body.len());
-                drop(stream.write_all((head + &body).as_bytes()));
-            }
-        }
-    });
-    let kind: &Kind = &table::OLDER_RELEASE;
-    let told = on_a_terminal(&["status", "--addr", &address]);
-    assert!(
-        told.starts_with(&format!("n1 needs attention:\nWARNING {}\n  - fewer nodes", kind.name)),
-        "{told}"
-    );
-    assert!(!on_a_terminal(&["status", "--addr", &cluster[0].http_address()]).contains(kind.name));
 }

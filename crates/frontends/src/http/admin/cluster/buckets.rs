@@ -100,18 +100,10 @@ impl BucketChange {
     /// # Errors
     /// What is wrong with the request. The cluster group validates the bucket itself.
     pub fn command(&self, cluster: &Cluster) -> Result<Command, Problem> {
-        let command = match table_in(&self.name) {
-            Some(table) => self.to_limit(table, cluster)?,
-            None => self.to_create_or_adjust(cluster)?,
-        };
-        // An older leader would drop the command without an answer.
-        if let Command::Create { bucket, .. } | Command::Adjust { bucket, .. } = &command
-            && bucket.has_new_quota()
-            && !cluster.has_feature(features::RELEASE_0_5)
-        {
-            return Err(Problem::bad_request(Flaw::QuotaNotUpgraded.to_string()));
+        match table_in(&self.name) {
+            Some(table) => self.to_limit(table, cluster),
+            None => self.to_create_or_adjust(cluster),
         }
-        Ok(command)
     }
 
     /// The command that changes a table's quota, which the tables' bucket keeps under the table's name.
@@ -135,44 +127,12 @@ impl BucketChange {
     fn to_create_or_adjust(&self, cluster: &Cluster) -> Result<Command, Problem> {
         let name = &self.name;
         let settings = &self.settings;
-        // An older leader would drop the command without an answer.
-        if (settings.bytes_max > Some(0) || settings.eviction.is_some()) && !cluster.has_feature(features::KEYSPACE) {
-            return Err(Problem::bad_request(Flaw::KeyspaceNotUpgraded.to_string()));
-        }
-        if settings.groups > Some(0) && !cluster.has_feature(features::SPLITS) {
-            return Err(Problem::bad_request(Flaw::SplitsNotUpgraded.to_string()));
-        }
-        if settings.pipeline_order == Some(OrderScope::Key) && !cluster.has_feature(features::SPLIT_RECOVERY) {
-            return Err(Problem::bad_request(Flaw::OrderNotUpgraded.to_string()));
-        }
-        if settings.conflict == Some(ConflictRule::Merge) && !cluster.has_feature(features::MERGING) {
-            return Err(Problem::bad_request(Flaw::MergeNotUpgraded.to_string()));
-        }
-        if settings.api == Some(BucketApi::Etcd) && !cluster.has_feature(features::ETCD) {
-            return Err(Problem::bad_request(Flaw::EtcdNotUpgraded.to_string()));
-        }
-        if settings.ttl_for == Some(TtlScope::All) && !cluster.has_feature(features::RELEASE_0_5) {
-            return Err(Problem::bad_request(Flaw::TtlForNotUpgraded.to_string()));
-        }
-        if settings.history.is_some_and(|it| it.0.is_some()) && !cluster.has_feature(features::RELEASE_0_5) {
-            return Err(Problem::bad_request(Flaw::HistoryNotUpgraded.to_string()));
-        }
-        let has_script_time = (settings.script_seconds_max).is_some_and(|seconds| seconds != *SCRIPT_SECONDS.start());
-        if has_script_time && !cluster.has_feature(features::RELEASE_0_5) {
-            return Err(Problem::bad_request(Flaw::ScriptTimeNotUpgraded.to_string()));
-        }
+        // A leader of 0.5.0 would drop the command without an answer.
         if settings.strict == Some(true) && !cluster.has_feature(features::RELEASE_0_6) {
             return Err(Problem::bad_request(Flaw::StrictNotUpgraded.to_string()));
         }
         if self.from.is_some() && settings.api != Some(BucketApi::Etcd) {
             return Err(Problem::bad_request("'from' needs the 'api' etcd; leave it out"));
-        }
-        // A leader of 0.4.0 would ignore the base revision, and count from 1.
-        if self.from.is_some() && !cluster.has_feature(features::RELEASE_0_5) {
-            return Err(Problem::bad_request(
-                "'from' needs release 0.5.0 in force; upgrade all nodes, and end a hold with `torc cluster upgrade \
-                 finalize`",
-            ));
         }
         // An old `torc import --all` would set a hold this way. `torc cluster upgrade hold` sends no precondition.
         if self.must_be_new && *self.name == *UPGRADE_MARKER && cluster.upgrade(false) != Upgrade::Final {
@@ -194,7 +154,7 @@ impl BucketChange {
             // defaults.
             None if let Some(unused) = cluster.unused_named(name) => {
                 let wanted = self.settings.wanted(cluster.wanted_by_unused())?;
-                Ok(cluster.to_create(self.settings.new_bucket(&unused, cluster)?, wanted))
+                Ok(cluster.to_create(self.settings.new_bucket(&unused)?, wanted))
             }
             None if self.must_exist => Err(Problem::no_such_bucket(name)),
             None => {
@@ -203,7 +163,7 @@ impl BucketChange {
                     Some(BucketMode::Consistent) => Bucket::consistent(BucketId(0), name),
                     Some(_) | None => Bucket::available(BucketId(0), name, Conflict::Siblings),
                 };
-                let mut bucket = self.settings.new_bucket(&defaults, cluster)?;
+                let mut bucket = self.settings.new_bucket(&defaults)?;
                 bucket.set_base_revision(self.from.unwrap_or(0));
                 let wanted = self.settings.wanted(Wanted::Copies(bucket.n))?;
                 Ok(cluster.to_create(bucket, wanted))
@@ -231,11 +191,11 @@ impl BucketSettings {
     }
 
     /// A bucket to create, with these settings in place of the defaults.
-    fn new_bucket(&self, defaults: &Bucket, cluster: &Cluster) -> Result<Bucket, Problem> {
+    fn new_bucket(&self, defaults: &Bucket) -> Result<Bucket, Problem> {
         let mut bucket = self.over(defaults)?;
         // An import sends what GET has shown of a bucket, which has both counts and leaves out the `ttl_for` values.
         let is_as_shown = self.n.is_some() && self.n_wanted.is_some();
-        if self.ttl_for.is_none() && !is_as_shown && cluster.has_feature(features::RELEASE_0_5) {
+        if self.ttl_for.is_none() && !is_as_shown {
             bucket.let_ttl_cover_all();
         }
         Ok(bucket)

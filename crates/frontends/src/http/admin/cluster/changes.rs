@@ -3,7 +3,6 @@
 
 use std::collections::BTreeSet;
 
-use torc_core::base::features;
 use torc_core::base::id::{GroupId, NodeId};
 use torc_core::base::limits::{CAPACITY_MAX, CLUSTER_MEMBERS_MAX};
 use torc_core::cluster::{ChangeRequest, Cluster, LivenessView, Loss, Member, Preview, SlotGroup};
@@ -284,12 +283,6 @@ impl RescueView {
                 "Bucket '{bucket}' may miss acknowledged writes in the slots that are listed: transactions may be \
                  torn, {CONSEQUENCES}"
             ));
-            if !cluster.has_feature(features::SPLIT_RECOVERY) {
-                self.warnings.push(format!(
-                    "A node runs a release before 0.4.0, so the groups of bucket '{bucket}' may be left with different \
-                     libraries or table schemas, for good. Upgrade or remove that node before the rescue."
-                ));
-            }
         }
         let slots = group.slots;
         let loss = loss_in(group, rescue);

@@ -18,7 +18,7 @@ use crate::http::api::RescueRequest;
 pub use buckets::BucketChange;
 pub(crate) use buckets::parse_databases;
 pub(crate) use changes::{parse_change_request, parse_rescue};
-pub use refusals::{MACHINES_UNKNOWN, machine_may_stop, may_stop};
+pub use refusals::{machine_may_stop, may_stop};
 
 /// A request that takes planning, or a decision of the cluster group.
 #[derive(Clone, PartialEq, Debug)]

@@ -3,7 +3,6 @@
 
 use http::StatusCode;
 use torc_core::access;
-use torc_core::base::features;
 use torc_core::base::id::NodeId;
 use torc_core::cluster::group_view::GroupView;
 use torc_core::cluster::ring::Wanted;
@@ -16,9 +15,6 @@ use crate::http::admin::cluster::{name_of, names_of, partitions};
 use crate::http::api::Blocked;
 use crate::http::reply::HttpReply;
 use crate::http::reply::problem::{Code, Problem};
-
-/// The refusal of a command about a whole machine while some member runs release 0.3.0.
-pub const MACHINES_UNKNOWN: &str = "machines are unknown until all members are upgraded; name one node at a time";
 
 impl Problem {
     /// 409: the cluster is in no state for this.
@@ -73,10 +69,12 @@ impl From<Refusal> for Problem {
                 "; add nodes first (`torc cluster status` shows their data centres)",
             ),
             Refusal::Unknown => (Code::NotFound, "; it was removed in the meantime"),
+            Refusal::TooOld | Refusal::Bucket(Flaw::NotUpgraded) => {
+                return Self::change_refused(Flaw::NotUpgraded.to_string());
+            }
             Refusal::Bucket(Flaw::Fixed(_) | Flaw::WholeOrSplit | Flaw::TooMany | Flaw::TooManyPlacements)
             | Refusal::NameTaken
-            | Refusal::NotNext
-            | Refusal::TooOld => (Code::ChangeRefused, ""),
+            | Refusal::NotNext => (Code::ChangeRefused, ""),
             Refusal::Access(refusal) => return refusal.into(),
             Refusal::Bucket(_) | Refusal::Invalid => (Code::BadRequest, ""),
         };
@@ -194,9 +192,6 @@ pub fn may_stop(node: &Node) -> HttpReply {
 #[must_use]
 pub fn machine_may_stop(node: &Node) -> HttpReply {
     let cluster = node.ring().cluster();
-    if !cluster.has_feature(features::UPKEEP) {
-        return Problem::change_refused(MACHINES_UNKNOWN).reply();
-    }
     let machine = cluster.member(node.id()).map_or("", |member| member.machine());
     may_stop_together(node, &cluster.nodes_beside(node.id()), &format!("machine {machine}"))
 }

@@ -3,7 +3,6 @@
 
 use std::collections::BTreeMap;
 
-use torc_core::base::features;
 use torc_core::base::id::NodeId;
 use torc_core::cluster::handshake::split_address;
 use torc_core::cluster::ring::Ring;
@@ -128,7 +127,6 @@ impl NodeRow {
         let ring = node.ring();
         let usage = liveness.usage.get(&id);
         let (host, base_port) = split_address(&member.address).unwrap_or_default();
-        let machine = (ring.cluster().has_feature(features::UPKEEP)).then(|| member.machine());
         let state = if member.is_gone {
             NodeState::Removed
         } else if member.is_leaving() {
@@ -145,7 +143,7 @@ impl NodeRow {
             base_port,
             dc: member.dc.to_string(),
             rack: member.rack.to_string(),
-            machine: machine.map(ToString::to_string).unwrap_or_default(),
+            machine: member.machine().to_string(),
             capacity: member.capacity,
             liveness: if member.is_gone {
                 NodeLiveness::Left
@@ -176,7 +174,7 @@ impl MovesView {
         let is_copying = share.to_take > 0 && !liveness.away.contains(&id);
         let usage = if is_copying { liveness.usage.get(&id) } else { None };
         let bytes_per_second = usage.map_or(0, |usage| usage.copied_bytes_per_second);
-        // A fallback estimate: a node reports no time while it learns its backlog, nor during an upgrade from 0.3.0.
+        // A fallback estimate: a node reports no time while it learns its backlog.
         let by_bytes = (partition_bytes.saturating_mul(share.to_take.into())).checked_div(bytes_per_second);
         Self {
             holds: share.holds,

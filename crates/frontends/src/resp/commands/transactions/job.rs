@@ -7,7 +7,7 @@ use bytes::Bytes;
 use torc_core::base::id::BucketId;
 use torc_redis::JobBuilder;
 
-use super::{aborted, check};
+use super::check;
 use crate::resp::access;
 use crate::resp::commands::all;
 use crate::resp::commands::call::{Call, CommandPlan};
@@ -134,8 +134,7 @@ fn add(job: &mut PartialJob, command: &OwnedArgs, session: &Session, host: &dyn 
     let args = command.args();
     if let Some(spec) = all::find(args.at(0)).filter(|spec| spec.has(DATA) || spec.has(IN_JOB)) {
         let caller = || access::caller(session.bucket_name(host.catalog()), session.selected(), host);
-        let caller = spec.has(SCRIPT).then(caller).transpose();
-        let caller = caller.map_err(|why| aborted(&why))?.flatten();
+        let caller = spec.has(SCRIPT).then(caller).flatten();
         job.builder.push_for(caller.as_ref(), args.words());
         job.extra_ms = job.extra_ms.max(extra_ms_of(spec, job.bucket, host.catalog()));
         job.audited.extend(spec.is_audited.then(|| command.clone()));

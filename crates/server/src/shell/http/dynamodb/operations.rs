@@ -151,12 +151,9 @@ fn plan(
         audit.refused(Refusal::of(&denied), request.who, client.address(), &action, &why);
         return Err(frontend::forbidden(&request.who.user, operation.name, &denied));
     }
-    let has_feature = |feature| shard.ring().cluster().has_feature(feature);
+    let is_upgraded = shard.ring().cluster().has_feature(features::RELEASE_0_6);
     match plan {
-        RequestPlan::Call(call) if !has_feature(features::RELEASE_0_4) => {
-            operation.for_older_nodes(call.for_release_0_5()).map(RequestPlan::Call)
-        }
-        RequestPlan::Call(call) if !has_feature(features::RELEASE_0_6) => Ok(RequestPlan::Call(call.for_release_0_5())),
+        RequestPlan::Call(call) if !is_upgraded => Ok(RequestPlan::Call(call.for_release_0_5())),
         plan => Ok(plan),
     }
 }
