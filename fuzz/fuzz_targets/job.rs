@@ -23,7 +23,6 @@ fuzz_target!(|data: &[u8]| {
     let sent = Job::from_bytes(bytes).and_then(|job| Languages::from(Redis::default()).check(job));
     let mut memory = Memory::new(None);
     memory.context.value_bytes_max = 1 << 14;
-    memory.context.has_row_nodes = data.len().is_multiple_of(2);
     // The same bytes are also read as lines, whose first byte chooses a command.
     let lines = data.split(|&byte| byte == b'\n').take(64).filter_map(|line| {
         let (&choice, rest) = line.split_first()?;

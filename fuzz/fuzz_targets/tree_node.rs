@@ -1,13 +1,17 @@
 //! The tree nodes of collections, in both stored forms: whatever bytes they have, no command panics.
 #![no_main]
 
+use bytes::Bytes;
 use libfuzzer_sys::fuzz_target;
 use torc_redis::{Job, Memory, RedisJob};
+use torc_txn::codec::Reader;
 
 /// Stands for the leader's limit on a job's time.
 const STEPS_MAX: usize = 50;
 /// So many elements need a root above several leaves.
 const ELEMENTS: usize = 150;
+/// The names and records of a sorted set `k`, whose nodes have the old form.
+const OLD_NODES: Bytes = Bytes::from_static(include_bytes!("../../crates/redis/tests/it/trimmed.bin"));
 
 /// For each type, the command that adds two words, and commands that search, walk, edit and cut its trees.
 const TYPES: [(&str, &str); 4] = [
@@ -33,11 +37,17 @@ fuzz_target!(|data: &[u8]| {
     let Some((&choice, damages)) = data.split_first() else {
         return;
     };
-    let (add, commands) = TYPES[usize::from(choice / 2) % TYPES.len()];
     let mut memory = Memory::new(None);
-    memory.context.has_row_nodes = choice.is_multiple_of(2);
-    let numbers = String::from_iter((0..ELEMENTS).map(|number| format!(" {number} {number}")));
-    memory.run(&Vec::from_iter(format!("{add}{numbers}").split(' ')));
+    let commands = if let Some((add, commands)) = TYPES.get(usize::from(choice) % (TYPES.len() + 1)) {
+        let numbers = String::from_iter((0..ELEMENTS).map(|number| format!(" {number} {number}")));
+        memory.run(&Vec::from_iter(format!("{add}{numbers}").split(' ')));
+        commands
+    } else {
+        let fixture = OLD_NODES;
+        let mut reader = Reader::new(&fixture);
+        memory.records = std::iter::from_fn(|| reader.bytes().zip(reader.bytes())).collect();
+        TYPES[3].1
+    };
     // Four bytes choose a record, a place in it, and its new byte.
     for &[which, low, high, byte] in damages.as_chunks().0 {
         let which = usize::from(which) % memory.records.len();

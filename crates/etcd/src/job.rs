@@ -199,7 +199,7 @@ impl Summary {
         Kind::Summary.job(Access::Read, &[], &[])
     }
 
-    /// Like [`Self::job`], but also answered during a load, except by 0.4.0, which ignores the request's byte.
+    /// Like [`Self::job`], but also answered during a load.
     pub fn job_during_load() -> Job {
         Kind::Summary.job(Access::Read, &[], &[1])
     }
@@ -242,7 +242,7 @@ pub(crate) struct Scanned {
     /// The count of the whole range, once there is no rest.
     #[prost(uint64, tag = 3)]
     pub count: u64,
-    /// What the measured keys take in a response. A leader of 0.4.0 sends the keys instead.
+    /// What the measured keys take in a response.
     #[prost(uint64, optional, tag = 4)]
     pub measured_bytes: Option<u64>,
 }

@@ -37,7 +37,7 @@ pub use database::status::Contents;
 pub use language::Language;
 pub use model::answers::CallId;
 pub use model::cleanups::Trim;
-pub use model::context::{Asker, Blocking, JobContext, Release, Split};
+pub use model::context::{Asker, Blocking, JobContext, Split};
 pub use model::copy_progress::CopyProgress;
 pub use model::error::{Error, Result};
 pub use model::events::{Deleted, KeyChange, KeyEvent};

@@ -31,7 +31,7 @@ pub async fn find(tx: &Tx, sha: &[u8]) -> Option<(Shelf, Bytes)> {
     if sha.len() != SHA_BYTES {
         return None;
     }
-    if tx.is_coordinated() && has_cache_per_group(tx) {
+    if tx.is_coordinated() && tx.is_split() {
         let name = lasting(NEW, sha);
         let new = Script::in_write(&name, tx.state().write_set.writes.get(&name).flatten());
         if new.is_some() || has_flushed(tx) {
@@ -51,7 +51,7 @@ pub async fn find(tx: &Tx, sha: &[u8]) -> Option<(Shelf, Bytes)> {
 /// runs again as a transaction.
 pub async fn find_anywhere(tx: &Tx, sha: &[u8], key: Option<&[u8]>) -> Result<Option<Bytes>> {
     let found = find(tx, sha).await;
-    if found.is_none() && sha.len() == SHA_BYTES && has_cache_per_group(tx) && !has_flushed(tx) && !tx.is_alone() {
+    if found.is_none() && sha.len() == SHA_BYTES && tx.is_split() && !has_flushed(tx) && !tx.is_alone() {
         tx.need_coordinator(key)?;
         tx.hold(SHA_BYTES)?;
         tx.memo::<Misses>().0.borrow_mut().insert(Bytes::copy_from_slice(sha));
@@ -61,7 +61,7 @@ pub async fn find_anywhere(tx: &Tx, sha: &[u8], key: Option<&[u8]>) -> Result<Op
 
 /// Stores a text that is not yet on this shelf. `key` and errors are as for [`find_anywhere`].
 pub async fn keep(tx: &Tx, shelf: Shelf, sha: &Bytes, text: &Bytes, key: Option<&[u8]>) -> Result<()> {
-    if !has_cache_per_group(tx) || tx.is_alone() {
+    if !tx.is_split() || tx.is_alone() {
         shelve(tx, shelf, sha, text).await;
         return Ok(());
     }
@@ -82,7 +82,7 @@ pub async fn flush(tx: &Tx) {
     if tx.is_split() {
         tx.put(lasting(FLUSH, b""), tx.revision().to_be_bytes().to_vec().into());
     }
-    if !tx.is_coordinated() || !has_cache_per_group(tx) {
+    if !tx.is_coordinated() || !tx.is_split() {
         return clear(tx).await;
     }
     let start = lasting(NEW, b"");
@@ -130,11 +130,6 @@ impl Script {
         }
         true
     }
-}
-
-/// Release 0.3.0 expects the same records in all groups, so until it is gone a new script locks all slots.
-fn has_cache_per_group(tx: &Tx) -> bool {
-    tx.is_split() && tx.context().has_split_recovery
 }
 
 /// True if this job has flushed the cache.

@@ -1,12 +1,12 @@
 //! Finds the operation that a request names, then validates and compiles the request's body.
 
 use crate::command::Compile;
-use crate::dispatch::job::{Call, Envelope, Request};
+use crate::dispatch::job::{Call, Request};
 use crate::dispatch::response::Response;
 use crate::dispatch::{arns, unsupported};
 use crate::limits::OTHER_JSON_VALUES_MAX;
 use crate::protocol::caller::Caller;
-use crate::protocol::error::{Error, Result};
+use crate::protocol::error::Result;
 use crate::protocol::json::{Json, Parsed};
 use crate::protocol::reply::Reply;
 use crate::tables::backups::{self, BackupCall, BackupRequest, ContinuousBackups};
@@ -105,22 +105,6 @@ impl Operation {
                 attempt: caller.attempt,
             })),
         })
-    }
-
-    /// Gives a call of this operation a job that release 0.3.0 reads, or refuses it if there is none. For clusters that
-    /// still have such nodes.
-    pub fn for_older_nodes(self, call: Call) -> Result<Call> {
-        // The jobs of other operations may be large, and are not worth decoding.
-        let may_be_new = matches!(self.compiler, Compiler::Tables(_) | Compiler::Streams(_));
-        let envelope = may_be_new.then(|| Envelope::of(&call.job)).flatten();
-        let call = match envelope.map(|envelope| envelope.request) {
-            Some(Request::Tables(request)) => request.novelty().map_or(Ok(call), Err),
-            Some(Request::Streams(request)) => {
-                (request.for_older_nodes()).map(|request| Call::new(Request::Streams(request), None))
-            }
-            _ => Ok(call),
-        };
-        call.map_err(|what| Error::validation(format!("{what} can be used once all of Torc's nodes are upgraded")))
     }
 
     /// Turns the reply to this operation's job into the HTTP response.

@@ -33,8 +33,6 @@ impl StreamView {
 pub(crate) async fn enable(bucket: &Bucket, table: &mut Table, view: StreamView, region: &str) -> Result<()> {
     if table.stream_topic().is_some() {
         return Err(messages::already_enabled(&table.name));
-    } else if bucket.tx.context().lacks_feed {
-        return Err(messages::not_upgraded());
     }
     let id_at = |ms: u64| StreamId {
         table: table.name.clone(),

@@ -11,10 +11,6 @@ pub(crate) fn already_enabled(table: &str) -> Error {
     Error::validation(format!("Table already has an enabled stream: TableName: {table}"))
 }
 
-pub(crate) fn not_upgraded() -> Error {
-    Error::validation("A table can have a stream once all of Torc's nodes are upgraded")
-}
-
 pub(crate) fn bad_arn() -> Error {
     Error::validation("Invalid StreamArn; DescribeTable gives a table's as LatestStreamArn")
 }

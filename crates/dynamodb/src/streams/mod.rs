@@ -48,13 +48,4 @@ impl Request {
             Self::Records(_) => "GetRecords",
         }
     }
-
-    /// The request in a form that release 0.3.0 reads. The error names what has no such form.
-    pub(crate) fn for_older_nodes(self) -> Result<Self, &'static str> {
-        match self {
-            Self::Iterator(iterator) if iterator.is_by_time() => Err("ShardIteratorType AT_TIMESTAMP"),
-            Self::Iterator(iterator) => Ok(Self::Iterator(iterator.without_group())),
-            request => Ok(request),
-        }
-    }
 }

@@ -30,7 +30,7 @@ pub(crate) struct GetShardIterator {
 enum Start {
     Oldest,
     Latest,
-    /// As `AfterInGroup`, for any group. It is the form that release 0.3.0 reads and sends.
+    /// As `AfterInGroup`, for any group. It is no longer sent, but variants are encoded by position.
     After(u64),
     /// At the first record that was written in this millisecond or later.
     Since {
@@ -179,21 +179,6 @@ async fn plan_shard(bucket: &Bucket, id: &StreamId, shard_id: &str, plan: &mut A
     let stream = serde_json::from_slice(&bucket.tx.get(&id.name()).await?).ok()?;
     plan.touch(Shard::first_of(shard_id, &stream)?);
     Some(())
-}
-
-impl GetShardIterator {
-    pub(super) fn is_by_time(&self) -> bool {
-        matches!(self.start, Start::Since { .. })
-    }
-
-    /// The request without its sequence number's group, which release 0.3.0 can't read.
-    pub(super) fn without_group(self) -> Self {
-        let start = match self.start {
-            Start::AfterInGroup { revision, .. } => Start::After(revision),
-            start => start,
-        };
-        Self { start, ..self }
-    }
 }
 
 impl Command for GetShardIterator {

@@ -16,7 +16,7 @@ pub(super) struct Shard {
     /// The first of the slots (ranges of key hashes) that the shard's group owns, which identifies the group.
     pub first: u16,
     /// When the split that began the shard was made, if that split [is dated](Fork::is_dated), which means that shard
-    /// ids include its time. A split is undated if a node of release 0.3.0 may have handed out ids without the time.
+    /// ids include its time. The splits that release 0.3.0 has stored are undated.
     began_ms: Option<u64>,
 }
 
@@ -43,7 +43,7 @@ impl Shard {
         format!("shardId-{:020}-{suffix:08x}", self.number(stream))
     }
 
-    /// The number in the shard's id. A shard that is not dated keeps the number that release 0.3.0 gives it, or its
+    /// The number in the shard's id. A shard that is not dated keeps the number that release 0.3.0 gave it, or its
     /// readers would take it for a new shard.
     fn number(self, stream: &Stream) -> u64 {
         match self.began_ms {

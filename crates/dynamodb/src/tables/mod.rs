@@ -133,15 +133,6 @@ impl Request {
             Self::Inventory(_) | Self::Restore(_) => return None,
         })
     }
-
-    /// What of the request release 0.3.0 can't read, if anything.
-    pub(crate) fn novelty(&self) -> Option<&'static str> {
-        let is_of_stream = matches!(
-            self,
-            Self::DescribeOfStream(_) | Self::TagsOfStream(_) | Self::PolicyOfStream(_)
-        );
-        is_of_stream.then_some("The tags and the policy of a stream")
-    }
 }
 
 impl From<describe::Describe> for Request {

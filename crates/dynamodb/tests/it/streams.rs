@@ -1,7 +1,7 @@
 //! DynamoDB Streams.
 
 use serde_json::{Value, json};
-use torc_dynamodb::{Caller, Operation, RequestPlan};
+use torc_dynamodb::Caller;
 
 use crate::harness::{CALLER, Db};
 
@@ -326,48 +326,4 @@ fn a_stream_has_tags_and_a_policy_of_its_own_for_as_long_as_it_can_be_read() {
         db.error("ListTagsOfResource", of(&stream))
             .starts_with("ResourceNotFound")
     );
-}
-
-#[test]
-fn older_nodes_get_a_sequence_number_without_its_group() {
-    let (mut db, stream) = streamed("KEYS_ONLY");
-    let operation = Operation::of_target("DynamoDB_20120810.GetShardIterator").expect("it is served");
-    let request = start(&mut db, &stream, "AFTER_SEQUENCE_NUMBER", &json!("77008192"));
-    let Ok(RequestPlan::Call(call)) = operation.plan(request.to_string().as_bytes(), &CALLER) else {
-        panic!("it is a call");
-    };
-    let sent = operation.for_older_nodes(call).expect("it is sent");
-    // Release 0.3.0 reads the variant 2, and then the revision.
-    assert!(sent.job.as_bytes().ends_with(&[2, 77]));
-}
-
-#[test]
-fn what_older_nodes_cannot_read_is_not_sent_to_them() {
-    let (mut db, stream) = streamed("KEYS_ONLY");
-    let table = db.ok("DescribeTable", json!({ "TableName": "Orders" }))["Table"]["TableArn"].take();
-    let is_sent = |name: &str, request: Value| {
-        let operation = Operation::of_target(&format!("DynamoDB_20120810.{name}")).expect("it is served");
-        let lenient = Caller {
-            is_lenient: true,
-            ..CALLER
-        };
-        match operation.plan(request.to_string().as_bytes(), &lenient) {
-            Ok(RequestPlan::Call(call)) => operation.for_older_nodes(call).is_ok(),
-            other => panic!("{other:?}"),
-        }
-    };
-    assert!(is_sent(
-        "GetShardIterator",
-        start(&mut db, &stream, "LATEST", &Value::Null)
-    ));
-    assert!(!is_sent("GetShardIterator", since(&mut db, &stream, 0)));
-    for name in [
-        "ListTagsOfResource",
-        "UntagResource",
-        "GetResourcePolicy",
-        "DeleteResourcePolicy",
-    ] {
-        assert!(is_sent(name, json!({ "ResourceArn": table, "TagKeys": ["a"] })));
-        assert!(!is_sent(name, json!({ "ResourceArn": stream, "TagKeys": ["a"] })));
-    }
 }

@@ -13,7 +13,7 @@ use crate::protocol::messages::kv::{DeleteRangeRequest, DeleteRangeResponse};
 pub struct Deleting(DeleteStep);
 
 impl Deleting {
-    /// `None` for a request that needs a single [`Call`]. Leaders know these jobs from release 0.5.0 on.
+    /// `None` for a request that needs a single [`Call`].
     pub fn new(request: &Bytes) -> Result<Option<Self>> {
         let request = DeleteRangeRequest::decode(request.clone())?;
         checks::key(&request.key)?;

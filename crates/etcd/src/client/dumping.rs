@@ -24,10 +24,6 @@ impl Dump {
 
     pub fn of(reply: Result<Reply>) -> Result<Self> {
         let reply = reply.map_err(|error| match error {
-            _ if error == torc_txn::Error::Malformed.into() => Error::new(
-                Code::Unimplemented,
-                "the bucket's leader runs release 0.4.0, which makes no snapshot; upgrade all nodes",
-            ),
             _ if error == Error::COMPACTED => Error::new(
                 Code::Unavailable,
                 "the bucket was compacted beyond the revision of the snapshot while that was read; try again",

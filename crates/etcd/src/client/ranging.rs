@@ -166,10 +166,7 @@ impl Ranging {
     }
 
     fn on_measured(&mut self, scanned: Scanned, earlier_bytes: u64) {
-        let Some(bytes) = scanned.measured_bytes.map(|bytes| bytes.saturating_add(earlier_bytes)) else {
-            self.long_bytes = usize::MAX;
-            return;
-        };
+        let bytes = scanned.measured_bytes().saturating_add(earlier_bytes);
         if let Some(rest) = scanned.rest {
             self.measuring = Some((rest, bytes));
             return;

@@ -21,7 +21,8 @@ pub(crate) async fn run(history: &mut History<'_>, part: &LoadRequest) -> Result
     let lost = history.tx.revision_min() as i64;
     check(part, lost)?;
     let first = first_revision(part.revision, lost);
-    // A leader of 0.4.0 adds no offset. After a rescue, which may have lost parts, neither beginning matches.
+    // A load that release 0.4.0 began has no offset. After a rescue, which may have lost parts, neither beginning
+    // matches.
     let beginnings = [first, part.revision.max(lost) + 1];
     let is_this_copy = beginnings
         .into_iter()

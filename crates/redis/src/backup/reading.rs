@@ -123,9 +123,7 @@ pub(crate) async fn read_batch(tx: &Tx, key: &Bytes, head: &Head, from: PiecePos
         return Ok(ElementBatch { elements, next });
     }
     elements.push(Element::LastId(StreamId(all.serial)));
-    // The history (entries ever added, highest deleted id) needs the extended encoding of pieces, which a node of an
-    // older release could not pass on.
-    if all.has_history() && !tx.context().has_old_members {
+    if all.has_history() {
         elements.push(Element::History {
             added: all.history.added,
             deleted_max: StreamId(all.history.deleted_max),

@@ -194,7 +194,6 @@ impl<'a> Collection<'a> {
         let Some(Expiry { at_ms, wall_ms }) = expiry else {
             return self.unset_row(field).await;
         };
-        self.tx.check_upgraded("the expiry of fields")?;
         self.tx.start_steady_calendar();
         let Clock { now_ms, calendar, .. } = self.clock();
         let at_ms = translated(at_ms, self.tx.context().time_ms, now_ms);

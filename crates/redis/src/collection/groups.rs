@@ -146,7 +146,6 @@ impl Collection<'_> {
 
     /// Adds a group. The caller has checked that the stream has none of this name.
     pub(crate) async fn add_group(&mut self, name: &Bytes, last: StreamId, entries_read: Option<u64>) -> Result<()> {
-        self.tx.check_upgraded("consumer groups")?;
         let number = self.next_number_for(name)?;
         let name = name.clone();
         self.put_group(&Group {

@@ -10,8 +10,7 @@ use crate::collection::{Collection, Entry, Text};
 use crate::limits::SHORT_TEXT_BYTES_MAX;
 use crate::protocol::error::Result;
 
-/// What short elements have, and those that were written while release 0.4 could be a member. That would export a list
-/// in the order of its fingerprints.
+/// What short elements have, and long ones that were stored before release 0.5.0.
 const NO_FINGERPRINT: u64 = 0;
 
 /// Part of the format. It takes two bytes.
@@ -95,13 +94,8 @@ impl Collection<'_> {
     }
 
     fn entry_for(&self, value: &Bytes) -> Result<Entry> {
-        let is_known = value.len() > SHORT_TEXT_BYTES_MAX && self.tx.context().has_chunks;
         Ok(Entry {
-            score: if is_known {
-                fingerprint_of(value)
-            } else {
-                NO_FINGERPRINT
-            },
+            score: fingerprint_of(value),
             value: self.parts.keep("element", value)?,
             ..Entry::default()
         })

@@ -5,7 +5,6 @@ use std::ops::{Index, IndexMut};
 use std::rc::Rc;
 
 use crate::collection::node::{Node, Subtree};
-use crate::collection::old_form;
 use crate::collection::parts::Parts;
 use crate::limits::LOADED_NODES_MAX;
 use crate::protocol::error::{Error, Result};
@@ -101,17 +100,14 @@ impl<'a> LoadedNodes<'a> {
     pub(super) fn unload(&mut self) {
         self.chains.clear();
         for Loaded { part, node, .. } in self.others.drain(..) {
-            if !node.is_changed() {
-                continue;
+            if node.is_changed() {
+                self.parts.put(part, node.into_bytes());
             }
-            let record = for_old_members(&self.parts, &node).map_or_else(|| node.into_bytes(), Into::into);
-            self.parts.put(part, record);
         }
     }
 
     pub(super) fn encode_root(&self, out: &mut Vec<u8>) {
-        let old = for_old_members(&self.parts, &self.root);
-        out.extend_from_slice(old.as_deref().unwrap_or(self.root.bytes()));
+        out.extend_from_slice(self.root.bytes());
     }
 
     /// A child must be one level lower than its parent, so damaged records can't form a cycle.
@@ -167,13 +163,4 @@ impl IndexMut<usize> for LoadedNodes<'_> {
             _ => &mut self.others[index - 1].node,
         }
     }
-}
-
-/// The node in the old form, if some member could not read the row form.
-#[inline]
-fn for_old_members(parts: &Parts, node: &Node) -> Option<Vec<u8>> {
-    if parts.tx.context().has_row_nodes {
-        return None;
-    }
-    old_form::encode(node)
 }

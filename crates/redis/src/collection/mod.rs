@@ -15,7 +15,7 @@ mod lists;
 mod loaded_nodes;
 mod members;
 pub(crate) mod node;
-mod old_form;
+pub(crate) mod old_form;
 mod parts;
 mod rows;
 mod scores;
@@ -154,8 +154,7 @@ impl<'a> Collection<'a> {
         } else {
             Sorted::ByOrder
         };
-        // Release 0.3.0 expects a separator to have the key of its child's first element.
-        let sequence_sorted = if kind == Kind::SortedSet && tx.context().has_row_nodes {
+        let sequence_sorted = if kind == Kind::SortedSet {
             Sorted::AsScores
         } else {
             Sorted::ByOrderAndKey

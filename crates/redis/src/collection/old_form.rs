@@ -1,14 +1,13 @@
-//! The form of a tree's node up to release 0.3.0. It is read for ever, and written while the cluster has a member that
-//! knows no other. It has the [cells](crate::collection::node) of the row form, but no rows to find them by, and an
-//! entry's order is of variable length like every other number.
+//! The form of a tree's node up to release 0.3.0, which is read for ever. It has the [cells](crate::collection::node)
+//! of the row form, but no rows to find them by, and an entry's order is of variable length like every other number.
 //!
 //! ```text
 //! height (1 byte) | number of entries | cells; above the leaves each is followed by the number of elements below it
 //! ```
 
-use torc_txn::codec::{Reader, put_number, take_number};
+use torc_txn::codec::{Reader, take_number};
 
-use crate::collection::entry::{HAS_ORDER, skip_back, take_front};
+use crate::collection::entry::{HAS_ORDER, skip_back};
 use crate::collection::node::{HEIGHT_MAX, Node};
 use crate::limits::NODE_ENTRIES_MAX;
 
@@ -27,8 +26,13 @@ pub(super) fn decode(reader: &mut Reader) -> Option<Node> {
     Some(node)
 }
 
-/// `None` if the node is damaged, which only one that was stored in the row form can be.
-pub(super) fn encode(node: &Node) -> Option<Vec<u8>> {
+/// Makes old nodes for tests. `None` if the node is damaged.
+#[cfg(test)]
+pub(crate) fn encode(node: &Node) -> Option<Vec<u8>> {
+    use torc_txn::codec::put_number;
+
+    use crate::collection::entry::take_front;
+
     let mut out = Vec::with_capacity(node.bytes().len());
     out.push(node.height());
     put_number(&mut out, node.len() as u64);

@@ -105,11 +105,9 @@ pub(crate) fn has_external_body(head: &Head) -> bool {
 }
 
 impl Collection<'_> {
-    /// Up to this many elements, removing or copying them one by one is as cheap as a trim. There is no limit while the
-    /// group has a member of an older release, which could not read an external body.
+    /// Up to this many elements, removing or copying them one by one is as cheap as a trim.
     pub(super) fn few_elements_max(&self) -> u64 {
         match self.kind {
-            _ if !self.tx.context().has_split_recovery => u64::MAX,
             // Removing a member of a sorted set also rewrites a leaf of the tree of members, usually another one each
             // time.
             Kind::SortedSet => NODE_ENTRIES_MAX as u64,

@@ -121,16 +121,6 @@ impl Tx {
         }
     }
 
-    /// Refuses a feature whose records a member of the group with an older release could not read.
-    pub(crate) fn check_upgraded(&self, what: &str) -> Result<()> {
-        if self.context().has_old_members {
-            return Err(Error::new(format!(
-                "ERR {what} can be used once all nodes are upgraded"
-            )));
-        }
-        Ok(())
-    }
-
     /// True if the command may block. As in Redis, it may not within a transaction or script, nor in a longer pipeline.
     pub(crate) fn can_wait(&self) -> bool {
         self.is_single_command.get() && !self.is_nested()

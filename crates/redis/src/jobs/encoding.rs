@@ -23,7 +23,7 @@ use crate::protocol::caller::Caller;
 use crate::protocol::number;
 use crate::protocol::reply::Reply;
 
-/// The name of the command that begins a nested transaction. Leaders of release 0.4 don't know it.
+/// The name of the command that begins a nested transaction.
 pub const NESTED_EXEC: &str = "torc.exec";
 /// About how many keys a pipeline has.
 const USUAL_KEYS: usize = 16;
@@ -442,7 +442,7 @@ impl JobBuilder {
         self.push_for(None, words);
     }
 
-    /// Adds a command with the rights of its caller. Leaders of release 0.3 don't understand such a command.
+    /// Adds a command with the rights of its caller.
     pub fn push_for(
         &mut self,
         caller: Option<&Caller>,

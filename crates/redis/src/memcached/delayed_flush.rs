@@ -34,11 +34,6 @@ pub(super) async fn flush_in(tx: &Tx, delay_ms: u64) -> Result<()> {
         return Err(Error::fixed(
             "CLIENT_ERROR flush_all takes no delay in a split bucket; send it when it is due",
         ));
-    } else if !tx.context().has_chunks {
-        // A leader of release 0.4 would not carry the flush out.
-        return Err(Error::fixed(
-            "CLIENT_ERROR flush_all takes a delay once the upgrade to release 0.5.0 is final",
-        ));
     }
     let mut record = Vec::new();
     put_number(&mut record, tx.context().time_ms.saturating_add(delay_ms));

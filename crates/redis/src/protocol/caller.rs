@@ -16,7 +16,7 @@ const SIGNED: u8 = 0;
 /// The rights of a client, as far as a script needs them. Reading the bucket is always among them.
 ///
 /// Their first letter is the *mode*: `w` if the client may write, `r` if not, and `o` at an unsecured node. The decimal
-/// number of the connection's database may follow it. Leaders before release 0.4.0 know neither `o` nor that number.
+/// number of the connection's database may follow it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Caller(Bytes);
 

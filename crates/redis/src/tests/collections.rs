@@ -2,7 +2,6 @@
 //! are unloaded within a command, and members collide.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Range;
 
 use bytes::Bytes;
 use proptest::collection::vec;
@@ -12,7 +11,7 @@ use torc_txn::{Head, Kind};
 
 use crate::collection::node::Node;
 use crate::collection::trims::{BODY_PART, has_external_body};
-use crate::collection::{Body, Text};
+use crate::collection::{Body, Text, old_form};
 use crate::memory::Memory;
 use crate::protocol::error::Error;
 use crate::protocol::reply::Reply;
@@ -43,8 +42,6 @@ pub(super) struct Bucket {
     head: Bytes,
     /// The records that belong to no key.
     others: BTreeSet<Bytes>,
-    /// Whether nodes could ever be written in the row form.
-    has_had_row_nodes: bool,
 }
 
 impl Bucket {
@@ -55,32 +52,20 @@ impl Bucket {
         memory.run(&["del", "k"]);
         let others: BTreeSet<_> = memory.records.keys().cloned().collect();
         let head = names.find(|name| !others.contains(name)).unwrap();
-        Self {
-            memory,
-            head,
-            others,
-            has_had_row_nodes: false,
+        Self { memory, head, others }
+    }
+
+    /// Rewrites all nodes below the roots in the old form.
+    pub(super) fn make_nodes_old(&mut self) {
+        for (name, record) in &mut self.memory.records {
+            let is_part = name[2] == b'E' && !name.ends_with(&BODY_PART.to_be_bytes());
+            // A long text is a part too, but begins with no byte that a node in the row form can begin with.
+            if is_part && (64..b'x').contains(&record[0]) {
+                let node = Node::load(record.clone()).unwrap();
+                *record = old_form::encode(&node).unwrap().into();
+            }
         }
-    }
-
-    pub(super) fn set_row_nodes(&mut self, is_on: bool) {
-        self.memory.context.has_row_nodes = is_on;
-        self.has_had_row_nodes |= is_on;
-    }
-
-    /// Reads a node, which release 0.3.0 must be able to read as long as it may be a member.
-    fn node(&self, reader: &mut Reader) -> Node {
-        assert!(
-            self.has_had_row_nodes || self.memory.context.has_row_nodes || reader.left()[0] <= 48,
-            "a node has the row form"
-        );
-        Node::decode(reader).unwrap()
-    }
-
-    /// Reads the roots that a body begins with.
-    fn roots(&self, mut body: Reader) -> Vec<Node> {
-        (0..3).for_each(|_| _ = body.number());
-        vec![self.node(&mut body), self.node(&mut body)]
+        self.memory.change_leader();
     }
 
     fn reply(&mut self, line: &str) -> Reply {
@@ -138,12 +123,12 @@ impl Bucket {
                 named.insert(BODY_PART);
                 let mut reader = Reader::after(parts[&BODY_PART], 1);
                 reader.number();
-                self.node(&mut reader);
-                (Body::decode_external(parts[&BODY_PART]).unwrap().1, self.roots(reader))
+                Node::decode(&mut reader).unwrap();
+                (Body::decode_external(parts[&BODY_PART]).unwrap().1, roots(reader))
             }
             Some(head) => {
                 let mut reader = Reader::new(&head.body);
-                let roots = self.roots(reader.clone());
+                let roots = roots(reader.clone());
                 (Body::decode(&mut reader).unwrap(), roots)
             }
         };
@@ -160,11 +145,17 @@ impl Bucket {
             }
             for child in node.subtrees().unwrap() {
                 named.insert(child.part);
-                nodes.push(self.node(&mut Reader::new(parts[&child.part])));
+                nodes.push(Node::load(parts[&child.part].clone()).unwrap());
             }
         }
         assert_eq!(Vec::from_iter(named), Vec::from_iter(records.keys().map(number)));
     }
+}
+
+/// Reads the roots that a body begins with.
+fn roots(mut body: Reader) -> Vec<Node> {
+    (0..3).for_each(|_| _ = body.number());
+    vec![Node::decode(&mut body).unwrap(), Node::decode(&mut body).unwrap()]
 }
 
 fn flat(reply: Reply) -> Vec<String> {
@@ -357,36 +348,19 @@ fn stream_step(bucket: &mut Bucket, stream: &mut Vec<[String; 3]>, (choice, a, b
     assert_eq!(bucket.run("xrange k - +"), stream.concat());
 }
 
-/// Runs the steps with either form of nodes, and with a change of the form. The way back is that of a new leader that
-/// has not yet heard of the last upgrade.
+/// Runs the steps. In their middle third, each step finds old nodes; after that the trees mix both forms.
 fn follow<Model: Default>(steps: Vec<Step>, kind: Kind, take: fn(&mut Bucket, &mut Model, Step)) {
-    let length = steps.len();
-    for row_steps in [0..0, 0..length, length / 3..length - 4] {
-        follow_with(steps.clone(), row_steps, kind, take);
-    }
-}
-
-fn follow_with<Model: Default>(
-    steps: Vec<Step>,
-    row_steps: Range<usize>,
-    kind: Kind,
-    take: fn(&mut Bucket, &mut Model, Step),
-) {
     let has_trims = ![Kind::Hash, Kind::Set].contains(&kind);
     let mut bucket = Bucket::new();
     let mut model = Model::default();
-    // In some runs the last member is upgraded only half way.
-    let upgrade_at = if steps[0].1.is_multiple_of(3) {
-        steps.len() / 2
-    } else {
-        0
-    };
+    let old_steps = steps.len() / 3..steps.len() * 2 / 3;
     for (number, step) in steps.into_iter().enumerate() {
-        bucket.memory.context.has_split_recovery = number >= upgrade_at;
-        bucket.set_row_nodes(row_steps.contains(&number));
+        if old_steps.contains(&number) {
+            bucket.make_nodes_old();
+        }
         let choice = step.1 + step.2;
         take(&mut bucket, &mut model, step);
-        if has_trims && number >= upgrade_at {
+        if has_trims {
             bucket.interlude(choice);
         } else {
             bucket.check_parts();
@@ -399,7 +373,7 @@ fn follow_with<Model: Default>(
 
 proptest! {
     // `PROPTEST_CASES=200` runs more.
-    #![proptest_config(ProptestConfig::with_cases(6))]
+    #![proptest_config(ProptestConfig::with_cases(18))]
 
     #[test]
     fn a_list_follows_its_model(steps in steps()) {
@@ -432,16 +406,14 @@ proptest! {
     #[test]
     #[ignore = "slow: cargo xtask ci slow-tests"]
     fn damaged_records_cause_no_panic(damages in vec(any::<(usize, usize, u8)>(), 200)) {
-        for (has_row_nodes, damages) in [(false, &damages[..20]), (true, &damages[..])] {
-            survive(damages, has_row_nodes);
-        }
+        survive(&damages[..20], true);
+        survive(&damages, false);
     }
 }
 
 /// Each damage is the choice of a record, a place in it, and what happens there.
-fn survive(damages: &[(usize, usize, u8)], has_row_nodes: bool) {
+fn survive(damages: &[(usize, usize, u8)], has_old_nodes: bool) {
     let mut bucket = Bucket::new();
-    bucket.set_row_nodes(has_row_nodes);
     let members: Vec<String> = (0..30)
         .map(|number| if number < 3 { text(number) } else { number.to_string() })
         .collect();
@@ -449,6 +421,9 @@ fn survive(damages: &[(usize, usize, u8)], has_row_nodes: bool) {
     if damages[0].2 < 128 {
         bucket.run("zremrangebyrank k 2 7");
         bucket.run("zremrangebyrank k 9 18");
+    }
+    if has_old_nodes {
+        bucket.make_nodes_old();
     }
     let intact = bucket.memory.records.clone();
     let names: Vec<&Bytes> = intact.keys().filter(|name| !bucket.others.contains(*name)).collect();
@@ -478,7 +453,6 @@ fn survive(damages: &[(usize, usize, u8)], has_row_nodes: bool) {
         bucket.memory.records = intact.clone();
         bucket.memory.records.insert(name.clone(), record);
         bucket.memory.change_leader();
-        bucket.set_row_nodes(at.is_multiple_of(2));
         for line in [
             "zremrangebyrank k 1 8",
             "zadd k 1 a 1 b 1 c 1 d 1 e",
@@ -488,7 +462,6 @@ fn survive(damages: &[(usize, usize, u8)], has_row_nodes: bool) {
             bucket.reply(line);
         }
         bucket.memory.sweep();
-        bucket.set_row_nodes(has_row_nodes);
     }
 }
 

@@ -16,7 +16,6 @@ proptest! {
     fn searches_are_right_where_separators_have_no_keys(steps in vec((0..4u8, 0..12i64, 0..40usize), 300)) {
         let mut bucket = Bucket::new();
         let mut scores = BTreeMap::new();
-        bucket.set_row_nodes(true);
         for (choice, score, number) in steps {
             let member = if number < 4 { String::new() } else { text(number) };
             if choice == 0 {

@@ -17,9 +17,11 @@ fn a_stored_result_can_be_searched_and_changed_and_has_no_stray_parts() {
         ] {
             for is_sorted in [false, true] {
                 let mut bucket = Bucket::new();
-                bucket.set_row_nodes(size % 2 == 0);
                 for (key, members) in [("a", &first), ("b", &second)] {
                     bucket.run(format!("sadd {key} {}", Vec::from_iter(members.clone()).join(" ")));
+                }
+                if size % 2 == 1 {
+                    bucket.make_nodes_old();
                 }
                 let (kind, inputs) = if is_sorted { ("z", "2 a b") } else { ("s", "a b") };
                 assert_eq!(bucket.count(format!("{kind}{name}store k {inputs}")), expected.len());

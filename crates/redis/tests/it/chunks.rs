@@ -2,8 +2,8 @@
 
 use proptest::prelude::{ProptestConfig, any, proptest};
 use torc_redis::{Memory, Reply};
+use torc_txn::Done;
 use torc_txn::feed::Call;
-use torc_txn::{Done, Release};
 
 use crate::lines::{ask, pipeline, records_in, tell, transaction};
 use crate::sizes::{counted, stored};
@@ -60,12 +60,7 @@ fn a_first_expiry_a_copy_and_a_loop_write_a_string_once() {
 }
 
 #[test]
-fn the_previous_release_and_watchers_get_whole_strings() {
-    let mut held = with_a_megabyte();
-    held.context.set_release(Release::V0_4);
-    ask(&mut held, "APPEND a y");
-    ask(&mut held, "EXPIRE a 9");
-    assert_eq!(records_in(&held, b'E'), 0);
+fn watchers_get_whole_strings() {
     for change in ["APPEND a y", "EXPIRE a 99999", "RENAME a b"] {
         let mut watched = with_a_megabyte();
         ask(&mut watched, "APPEND a y");
@@ -123,12 +118,15 @@ fn command_of(numbers: [u16; 12]) -> String {
 }
 
 fn compare(steps: Vec<[u16; 12]>) {
-    let mut both = [Release::V0_4, Release::V0_5].map(|release| {
+    let mut both = [true, false].map(|is_watched| {
         let mut memory = Memory::new(None);
-        memory.context.set_release(release);
         memory.context.size.bytes_max = 1 << 30;
         memory.page_records_max = 3;
         memory.sweep();
+        // Strings stay whole while the feed is on.
+        if is_watched {
+            memory.call(&Call::Mark { kept_ms: 1_000 }.job());
+        }
         memory
     });
     for (step, commands) in steps.into_iter().map(command_of).enumerate() {

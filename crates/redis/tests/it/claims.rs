@@ -8,7 +8,8 @@ use torc_redis::limits::REPLY_DEPTH_MAX;
 use torc_redis::{Job, JobBuilder, Memory, Redis, RedisReplies, Replies, Reply, commands};
 use torc_txn::{Ending, Language};
 
-use crate::lines::{ask, job, shown};
+use crate::lines::{ask, job, shown, tell};
+use crate::node_forms::with_old_nodes;
 
 const KEYS: &str = "string hash list set sorted-set stream";
 const NUMBERS: &str = "0 1 2 -1 9223372036854775807 -9223372036854775808 4294967295 18446744073709551615 1e308 -inf";
@@ -25,9 +26,12 @@ fn filled() -> Memory {
 }
 
 /// Each collection has a root above several leaves.
-fn filled_with_trees(has_row_nodes: bool) -> Memory {
+fn filled_with_trees(has_old_nodes: bool) -> Memory {
     let mut memory = Memory::new(None);
-    memory.context.has_row_nodes = has_row_nodes;
+    if has_old_nodes {
+        memory = with_old_nodes();
+        tell(&mut memory, "rename k sorted-set; rename l list -> OK OK");
+    }
     let numbers = String::from_iter((0..150).map(|number| format!(" {number} {number}")));
     for command in ["hset hash", "rpush list", "sadd set", "zadd sorted-set"] {
         ask(&mut memory, &format!("{command}{numbers}"));
@@ -137,11 +141,11 @@ proptest! {
     #[test]
     #[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
     fn damaged_nodes_cause_no_panic(
-        has_row_nodes: bool,
+        has_old_nodes: bool,
         damages in vec((any::<Index>(), any::<Index>(), any::<u8>()), 40),
         jobs in vec(any_command(), 60),
     ) {
-        let mut memory = filled_with_trees(has_row_nodes);
+        let mut memory = filled_with_trees(has_old_nodes);
         assert!(memory.records.len() > 20, "the collections have nodes below their roots");
         // A node that has another length than its rows claim is refused as a whole, so the length stays.
         for (which, place, byte) in damages {

@@ -70,17 +70,6 @@ fn groups_outlast_a_trim_that_rebuilds_the_stream_and_leave_no_record_behind() {
 }
 
 #[test]
-fn nothing_is_stored_that_an_old_member_could_not_read() {
-    let mut memory = Memory::new(None);
-    memory.context.set_release(torc_txn::Release::V0_2);
-    tell(
-        &mut memory,
-        "XGROUP CREATE s g $ MKSTREAM; EXISTS s -> ERR consumer groups can be used once all nodes are upgraded 0
-        HSET h f v; HEXPIRE h 9 FIELDS 1 f -> 1 ERR the expiry of fields can be used once all nodes are upgraded",
-    );
-}
-
-#[test]
 fn a_deletion_keeps_drops_or_respects_what_groups_refer_to() {
     let mut memory = with_entries(7, "v");
     ask(&mut memory, "XREADGROUP GROUP g ann COUNT 6 STREAMS s >");

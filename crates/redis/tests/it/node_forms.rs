@@ -10,10 +10,17 @@ use crate::lines::{ask, pipeline, records_in, tell};
 use crate::trims::{assert_nothing_is_left, member, zadd};
 
 /// Reads a fixture, which has names and records, each after its length.
-pub fn records_of(fixture: &'static [u8]) -> BTreeMap<Bytes, Bytes> {
+fn records_of(fixture: &'static [u8]) -> BTreeMap<Bytes, Bytes> {
     let fixture = Bytes::from_static(fixture);
     let mut reader = Reader::new(&fixture);
     std::iter::from_fn(|| reader.bytes().zip(reader.bytes())).collect()
+}
+
+/// The sorted set `k` and the list `l` of `trimmed.bin`, whose nodes have the old form.
+pub fn with_old_nodes() -> Memory {
+    let mut memory = Memory::new(None);
+    memory.records = records_of(include_bytes!("trimmed.bin"));
+    memory
 }
 
 /// The records of nodes, in the old form and in the row form. A long member begins with `m`, and part 0 is no node.
@@ -30,47 +37,48 @@ fn nodes_by_form(memory: &Memory) -> (Vec<&Bytes>, Vec<&Bytes>) {
 /// 50 to 149 by a trim that is not swept. The list `l` and the hash `h` have 0 to 149, and the set `s` is one record.
 #[test]
 fn the_row_nodes_of_0_4_are_read() {
-    for has_row_nodes in [false, true] {
-        let mut memory = Memory::new(None);
-        memory.context.has_row_nodes = has_row_nodes;
-        memory.records = records_of(include_bytes!("rows.bin"));
-        assert_eq!((nodes_by_form(&memory).0.len(), records_in(&memory, b'N')), (0, 1));
-        for _ in 0..2 {
-            tell(
-                &mut memory,
-                "ZCARD z; ZRANK z m150; ZSCORE z m49; ZSCORE z m50 -> 100 50 Double(49.0) nil
-                 LLEN l; LINDEX l 149; HLEN h; HGET h m77; SISMEMBER s b -> 150 m149 150 77 1
-                 XRANGE x - +; XPENDING x g - + 9 -> [[1-1 [f v]]] [[1-1 ann 0 1]]",
-            );
-            assert_eq!(ask(&mut memory, "LINDEX l 100"), member(100));
-            memory.sweep();
-        }
-        ask(&mut memory, "DEL l h");
-        assert_nothing_is_left(&mut memory, "z", "ZPOPMIN z 7");
+    let mut memory = Memory::new(None);
+    memory.records = records_of(include_bytes!("rows.bin"));
+    assert_eq!((nodes_by_form(&memory).0.len(), records_in(&memory, b'N')), (0, 1));
+    for _ in 0..2 {
+        tell(
+            &mut memory,
+            "ZCARD z; ZRANK z m150; ZSCORE z m49; ZSCORE z m50 -> 100 50 Double(49.0) nil
+             LLEN l; LINDEX l 149; HLEN h; HGET h m77; SISMEMBER s b -> 150 m149 150 77 1
+             XRANGE x - +; XPENDING x g - + 9 -> [[1-1 [f v]]] [[1-1 ann 0 1]]",
+        );
+        assert_eq!(ask(&mut memory, "LINDEX l 100"), member(100));
+        memory.sweep();
     }
+    ask(&mut memory, "DEL l h");
+    assert_nothing_is_left(&mut memory, "z", "ZPOPMIN z 7");
 }
 
 #[test]
 fn an_old_node_gets_the_row_form_only_when_it_changes() {
-    let mut memory = Memory::new(None);
-    memory.context.set_release(torc_txn::Release::V0_3);
-    ask(&mut memory, &zadd("k", 0..3_000));
+    let mut memory = with_old_nodes();
     assert_eq!(nodes_by_form(&memory).1.len(), 0);
-    memory.context.set_release(torc_txn::Release::V0_4);
     let written = memory
-        .call(&pipeline("ZRANGE k 0 -1; ZADD k 7 m7; ZREM k absent"))
+        .call(&pipeline("ZRANGE k 0 -1; ZADD k 77 m77; ZREM k absent"))
         .writes;
     assert!(written.iter().all(|(name, _)| !b"EH".contains(&name[2])));
-    tell(&mut memory, "ZREM k m1234 -> 1");
-    // A leaf and its parent, in each tree.
-    assert_eq!(nodes_by_form(&memory).1.len(), 4);
+    tell(&mut memory, "ZREM k m234 -> 1");
+    // A leaf in each tree.
+    assert_eq!(nodes_by_form(&memory).1.len(), 2);
+}
+
+#[test]
+fn a_search_in_a_list_finds_long_elements_with_and_without_a_fingerprint() {
+    let mut memory = with_old_nodes();
+    let long = member(400);
+    let commands = format!("LSET l 7 {long}; LPOS l {long} COUNT 0; LREM l -2 {long}; LPOS l {long}; LLEN l");
+    assert_eq!(ask(&mut memory, &commands), "OK [7 100] 2 nil 298");
 }
 
 /// The leaves in `trimmed.bin` have up to 64 members, which is far above today's limit.
 #[test]
 fn old_leaves_that_are_too_long_shrink_as_they_are_written() {
-    let mut memory = Memory::new(None);
-    memory.records = records_of(include_bytes!("trimmed.bin"));
+    let mut memory = with_old_nodes();
     ask(&mut memory, "DEL l");
     memory.sweep();
     let is_long_leaf = |record: &&Bytes| record[0].is_multiple_of(64) && record.len() > 640;
@@ -87,13 +95,18 @@ fn old_leaves_that_are_too_long_shrink_as_they_are_written() {
 
 #[test]
 fn dumps_and_exports_are_the_same_from_either_form() {
-    let [old, rows] = [false, true].map(|has_row_nodes| {
-        let mut memory = Memory::new(None);
-        memory.context.has_row_nodes = has_row_nodes;
-        ask(&mut memory, &zadd("k", 0..300));
-        [memory.run(&["DUMP", "k"]), memory.run(&["TORC.EXPORT", "10"])]
-    });
-    assert_eq!(old, rows);
+    let mut old = with_old_nodes();
+    let mut rows = Memory::new(None);
+    ask(&mut rows, &zadd("k", 65..500));
+    ask(&mut rows, &zadd("k", 1_000..1_100));
+    ask(&mut rows, &format!("ZADD k 5000 m7 5000 {}", member(700)));
+    ask(
+        &mut rows,
+        &format!("RPUSH l {}", Vec::from_iter((300..600).map(member)).join(" ")),
+    );
+    for command in [["DUMP", "k"], ["DUMP", "l"], ["TORC.EXPORT", "10"]] {
+        assert!(old.run(&command) == rows.run(&command), "{command:?}");
+    }
 }
 
 #[test]

@@ -183,20 +183,16 @@ fn a_lowered_size_is_reached_without_writes_and_a_large_key_takes_no_others_alon
 #[test]
 fn a_search_in_a_list_reads_only_the_long_elements_that_may_match() {
     let element = |number: usize| format!("{number:0200}");
-    for (has_fingerprints, reads) in [(true, 1..30), (false, 500..540)] {
-        let mut memory = Memory::new(None);
-        memory.context.has_chunks = has_fingerprints;
-        ask(
-            &mut memory,
-            &format!("rpush l {}", Vec::from_iter((0..500).map(element)).join(" ")),
-        );
-        memory.context.has_chunks = true;
-        ask(&mut memory, &format!("lset l 7 {}", element(499)));
-        memory.change_leader();
-        memory.reads = 0;
-        assert_eq!(ask(&mut memory, &format!("lpos l {} count 0", element(499))), "[7 499]");
-        assert!(reads.contains(&memory.reads), "{} reads", memory.reads);
-        let removal = format!("lrem l -2 {0}; lpos l {0}; llen l", element(499));
-        assert_eq!(ask(&mut memory, &removal), "2 nil 498");
-    }
+    let mut memory = Memory::new(None);
+    ask(
+        &mut memory,
+        &format!("rpush l {}", Vec::from_iter((0..500).map(element)).join(" ")),
+    );
+    ask(&mut memory, &format!("lset l 7 {}", element(499)));
+    memory.change_leader();
+    memory.reads = 0;
+    assert_eq!(ask(&mut memory, &format!("lpos l {} count 0", element(499))), "[7 499]");
+    assert!((1..30).contains(&memory.reads), "{} reads", memory.reads);
+    let removal = format!("lrem l -2 {0}; lpos l {0}; llen l", element(499));
+    assert_eq!(ask(&mut memory, &removal), "2 nil 498");
 }

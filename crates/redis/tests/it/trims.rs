@@ -9,7 +9,7 @@ use torc_txn::feed::{BackupPoint, Call, Watcher};
 use torc_txn::{Ending, Eviction, Job, Replies, Size};
 
 use crate::lines::{ask, pipeline, records_in, tell, transaction};
-use crate::node_forms::records_of;
+use crate::node_forms::with_old_nodes;
 
 /// Every hundredth has a record of its own.
 pub fn member(number: usize) -> String {
@@ -487,22 +487,12 @@ fn on_a_disk_that_is_too_slow_for_a_whole_step_the_sweep_still_ends() {
     assert_nothing_is_left(&mut memory, "k", "LPOP k 7");
 }
 
-#[test]
-fn beside_an_older_member_a_trim_leaves_nothing_that_it_could_not_read() {
-    let mut memory = sorted_set(3_000);
-    memory.context.set_release(torc_txn::Release::V0_3);
-    tell(&mut memory, "ZREMRANGEBYRANK k 0 1999 -> 2000");
-    let is_body = |name: &Bytes| name[2] == b'E' && name.ends_with(&[0; 8]);
-    assert!(!memory.records.keys().any(is_body) && records_in(&memory, b'N') == 0);
-}
-
 /// Every later release must read `trimmed.bin`, so never change it. It has names and records, each after its length.
 /// The sorted set `k` had members 0 to 1,099, lost 500 to 999 and then 0 to 64, and got 7 and 700 again with the score
 /// 5000. The list `l` had 0 to 599, and kept 300 on. One step of the sweep has run.
 #[test]
 fn the_half_swept_trims_of_0_4_are_read() {
-    let mut memory = Memory::new(None);
-    memory.records = records_of(include_bytes!("trimmed.bin"));
+    let mut memory = with_old_nodes();
     assert_eq!(records_in(&memory, b'N'), 2);
     for _ in 0..2 {
         let members = [7, 8, 65, 600, 700, 999, 1_001].map(member).join(" ");

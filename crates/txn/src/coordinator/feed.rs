@@ -16,7 +16,7 @@ use crate::coordinator::routing::map::Map;
 use crate::coordinator::task::{CoordinatorTask, Link, Report, TIMEOUT_MS};
 use crate::model::codec::encode;
 use crate::model::context::JobContext;
-use crate::model::feed::calls::{BackupPoint, Call, CopiedPage, Opening, Refusal};
+use crate::model::feed::calls::{BackupPoint, Call, CopiedPage, Refusal};
 use crate::model::feed::cursor::PageCursor;
 use crate::model::feed::entries::{continued, writes_in};
 use crate::model::feed::moment::{GroupClock, Layout};
@@ -54,7 +54,7 @@ impl CoordinatorTask {
                 let attempt = match Call::of(&job) {
                     Some(Call::Mark { kept_ms }) => mark(&mut coordinator, kept_ms).await,
                     Some(Call::Watch { kept_ms }) => watch(&mut coordinator, kept_ms).await,
-                    Some(Call::Open { kept_ms }) => open(&mut coordinator, kept_ms).await,
+                    Some(Call::Open { kept_ms }) => open(&coordinator.link, kept_ms).await,
                     Some(Call::Rewind(revision)) => match checkpoints::rewind(&link, revision).await {
                         Ok(checkpoint) => encoded(|out| checkpoint.encode(out)),
                         Err(failure) => after_failure(failure),
@@ -99,29 +99,17 @@ fn after_failure(failure: AlignError) -> Attempt {
     }
 }
 
-async fn open(coordinator: &mut Coordinator, kept_ms: u64) -> Attempt {
-    let link = coordinator.link.clone();
-    let has_checkpoints = link.state().context.has_split_recovery;
-    let opening = if has_checkpoints {
-        checkpoints::open(&link, kept_ms).await
-    } else {
-        let locks = cut(coordinator, kept_ms).await.ok_or(AlignError::Again);
-        locks.map(|locks| Opening::at(locks.root(0).revision))
-    };
+async fn open(link: &Link, kept_ms: u64) -> Attempt {
+    let opening = checkpoints::open(link, kept_ms).await;
     opening.map_or_else(after_failure, |opening| encoded(|out| opening.encode(out)))
 }
 
 /// Serves a watcher that began before the bucket was split.
 async fn watch(coordinator: &mut Coordinator, kept_ms: u64) -> Attempt {
-    match open(coordinator, kept_ms).await? {
+    match open(&coordinator.link, kept_ms).await? {
         Some(_) => mark(coordinator, 0).await,
         None => Ok(None),
     }
-}
-
-/// Commits an empty transaction over all slots, which turns the feed on or renews it.
-async fn cut(coordinator: &mut Coordinator, kept_ms: u64) -> Option<HeldLocks> {
-    commit_everywhere(coordinator, |effects| effects.feed_kept_ms = kept_ms).await
 }
 
 async fn raise(coordinator: &mut Coordinator, revision: u64) -> Attempt {
@@ -150,7 +138,8 @@ async fn commit_everywhere(coordinator: &mut Coordinator, change: impl Fn(&mut E
 }
 
 async fn mark(coordinator: &mut Coordinator, kept_ms: u64) -> Attempt {
-    let Some(locks) = cut(coordinator, kept_ms).await else {
+    // The empty transaction also turns the feed on or renews it.
+    let Some(locks) = commit_everywhere(coordinator, |effects| effects.feed_kept_ms = kept_ms).await else {
         return Ok(None);
     };
     let root = locks.root(0);

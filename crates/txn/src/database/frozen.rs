@@ -3,7 +3,7 @@
 use crate::database::Database;
 use crate::database::languages::Languages;
 use crate::model::answers::CallId;
-use crate::model::context::{JobContext, Release, Split};
+use crate::model::context::{JobContext, Split};
 use crate::model::feed::moment::Moment;
 use crate::model::job::{Job, Replies};
 use crate::model::limits::JobLimits;
@@ -43,15 +43,15 @@ impl FrozenGroup {
                 ..Root::default()
             };
             let slots = SlotRange::ALL;
-            let mut context = JobContext {
+            let context = JobContext {
                 time_ms: clock.time_ms,
                 wall_ms: moment.wall_ms,
                 limits: JobLimits::LARGE,
                 is_unlogged: true,
                 split: moment.is_split.then_some(Split { salt, slots }),
+                has_release_0_6: true,
                 ..JobContext::default()
             };
-            context.set_release(Release::V0_6);
             Self {
                 languages: languages.clone(),
                 root,

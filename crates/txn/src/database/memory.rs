@@ -7,7 +7,7 @@ use bytes::Bytes;
 use crate::database::Database;
 use crate::database::languages::Languages;
 use crate::model::answers::CallId;
-use crate::model::context::{JobContext, Release};
+use crate::model::context::JobContext;
 use crate::model::error::Error;
 use crate::model::job::Job;
 use crate::model::limits::FRONT_BYTES;
@@ -43,13 +43,13 @@ impl Memory {
 
     /// An empty group of the present release, which takes values of 1 MiB.
     pub fn new(languages: Languages) -> Self {
-        let mut context = JobContext {
+        let context = JobContext {
             time_ms: 1_000,
             wall_ms: 1_700_000_000_000,
             value_bytes_max: 1 << 20,
+            has_release_0_6: true,
             ..JobContext::default()
         };
-        context.set_release(Release::V0_6);
         Self {
             records: BTreeMap::new(),
             context,

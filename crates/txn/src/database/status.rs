@@ -130,7 +130,7 @@ impl Database {
     /// True while the group serves no client because of a rescue (a refounding after the loss of its majority): it must
     /// first be reconciled with the bucket's other groups.
     pub fn awaits_reconciling(&self) -> bool {
-        self.tx.state().awaits_reconciling()
+        self.tx.state().is_unaligned()
     }
 
     /// How much of [`Database::group_bytes`] is records that the group has given to new groups in splits, and retains
@@ -140,7 +140,7 @@ impl Database {
     }
 
     /// Reports whether every replica has the log entry with which the group got its slots, and all records before it.
-    pub fn set_replicated(&mut self, is_replicated: bool) {
+    pub fn set_replicated(&self, is_replicated: bool) {
         if let Some(group) = self.tx.state().scope.group_mut() {
             group.is_replicated = is_replicated;
         }

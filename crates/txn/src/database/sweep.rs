@@ -62,7 +62,7 @@ impl Sweep {
             orphans::update_backlog(&tx);
             // A language's tasks depend on the shared records, which say for instance which items expire. After a
             // rescue (the refounding of a group that has lost its majority) they may be out of date.
-            if !tx.state().awaits_reconciling() {
+            if !tx.state().is_unaligned() {
                 is_more |= run_tasks(&tx, &self.of_languages).await;
             }
             is_more |= run_tasks(&tx, &self.last).await;

@@ -42,9 +42,7 @@ impl Trim {
 }
 
 impl Tx {
-    /// Leaves a cleanup task for the sweep, of a trim that has cut off `elements` elements. Call it only with
-    /// [`JobContext::has_split_recovery`](crate::JobContext::has_split_recovery): an older leader would drop the
-    /// cleanup task.
+    /// Leaves a cleanup task for the sweep, of a trim that has cut off `elements` elements.
     pub fn record_trim(&self, trim: Trim, elements: u64) {
         let mut state = self.state();
         state.backlog.trimmed_elements += elements;

@@ -39,17 +39,6 @@ pub struct JobContext {
     pub is_full: bool,
     /// The group can commit without this leader's disk, so the change feed keeps its records although `is_full` is set.
     pub majority_has_room: bool,
-    /// Some member could not read a stream's consumer groups, or the expiry of a hash's fields.
-    pub has_old_members: bool,
-    /// Some member's release lacks the change feed, so no topic (a log within the feed) may be opened.
-    pub lacks_feed: bool,
-    /// No member is of a release before 0.4.0, which would misread the trims of sorted sets, and the newer records and
-    /// requests of split buckets.
-    pub has_split_recovery: bool,
-    /// Every member reads the nodes of collections in their row form. Otherwise they are written in the form of 0.3.0.
-    pub has_row_nodes: bool,
-    /// Every member reads strings that lie in chunks.
-    pub has_chunks: bool,
     /// No member runs a release before 0.6.0, or can go back to one.
     pub has_release_0_6: bool,
     /// The job may wait for an element or a lock. False once its time to wait is over.
@@ -65,17 +54,6 @@ pub struct JobContext {
     /// The bucket may have been split without this node having heard of it. The group's own records tell.
     pub may_split: bool,
     pub asker: Asker,
-}
-
-/// The oldest release that a member of the cluster may run. A job writes and sends nothing that this release can't
-/// read.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Release {
-    V0_2,
-    V0_3,
-    V0_4,
-    V0_5,
-    V0_6,
 }
 
 /// Who has sent a job to its group's leader.
@@ -101,17 +79,6 @@ pub enum Blocking {
 }
 
 impl JobContext {
-    /// Sets the flags that say what all members can read.
-    #[inline]
-    pub fn set_release(&mut self, oldest: Release) {
-        self.has_old_members = oldest < Release::V0_3;
-        self.lacks_feed = oldest < Release::V0_3;
-        self.has_split_recovery = oldest >= Release::V0_4;
-        self.has_row_nodes = oldest >= Release::V0_4;
-        self.has_chunks = oldest >= Release::V0_5;
-        self.has_release_0_6 = oldest >= Release::V0_6;
-    }
-
     /// True if the group can take no writes until it frees space, so that history has to go early.
     pub fn must_free_space(&self) -> bool {
         self.is_full && !self.majority_has_room

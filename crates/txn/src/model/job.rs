@@ -20,12 +20,12 @@ const TRANSACTION: u8 = 2;
 /// Where the limit on replies lies in the flags. 0 means no limit. A value n below `LIMIT_STEPS_FROM` means 2^n bytes,
 /// and a higher one n - 31 times `LIMIT_STEP_BYTES`.
 const LIMIT_SHIFT: u32 = 2;
-/// Release 0.2 knows only powers of two, so steps are used only above [`JobLimits::SMALL`].
+/// Steps are used only above [`JobLimits::SMALL`].
 const LIMIT_STEPS_FROM: u8 = 32;
 const LIMIT_STEP_BYTES: usize = 4 << 20;
 const LIMIT_POWER_MAX: usize = 32 << 20;
 /// The first byte of a job that names its language. It can't be mistaken for flags: it would mean a limit of one step,
-/// which every release writes as a power of two.
+/// which is always written as a power of two.
 const LANGUAGE_FOLLOWS: u8 = LIMIT_STEPS_FROM << LIMIT_SHIFT;
 const NO_TOUCH: u8 = 0x80;
 

@@ -48,7 +48,7 @@ pub struct JobLimits {
 }
 
 impl JobLimits {
-    /// Every node takes these, whatever its release and its memory.
+    /// Every node takes these, whatever its memory.
     pub const SMALL: Self = Self {
         job_bytes: 16 << 20,
         writes_bytes: 20 << 20,

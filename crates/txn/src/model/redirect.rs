@@ -17,8 +17,7 @@ pub enum Need {
     Bucket,
     /// Exclusive locks on all slots, so that the commit brings all groups to one revision.
     Alignment,
-    /// Locks on a range of slots. A group asks for this only with
-    /// [`JobContext::has_split_recovery`](crate::JobContext::has_split_recovery).
+    /// Locks on a range of slots.
     Range(SlotRange),
 }
 

@@ -70,12 +70,11 @@ pub(crate) async fn lock(tx: &Tx, wanted: LockRequest, reads: Reads) -> Reply {
     let is_out_of_room = tx.is_out_of_room();
     let state = tx.state();
     let bytes_max = state.bytes_max();
-    let deletions = deletions_of(&state, &reads.keys);
     Reply::Granted(Box::new(Grant {
         ticket,
         revision: state.root.revision,
         revision_min: state.revision_min(),
-        deleted: deletions.any,
+        deleted: state.deletions.any,
         time_ms: state.context.time_ms,
         outage_ms: state.root.outages.total_ms(),
         flushes: state.root.flushes,
@@ -89,41 +88,20 @@ pub(crate) async fn lock(tx: &Tx, wanted: LockRequest, reads: Reads) -> Reply {
         slots,
         heads,
         appendix: Appendix {
-            deletions: deletions.by_class,
+            deletions: deletions_of(&state, &reads.keys),
             size: size_bytes.map(|bytes| GroupSize { bytes, bytes_max }),
             is_out_of_room,
-            has_feed: state.context.has_split_recovery && state.root.feed.is_on(),
+            has_feed: state.root.feed.is_on(),
             calendar_shift_ms: state.root.calendar_shift_ms,
         },
     }))
 }
 
-/// What a grant says about the revisions at which keys were last deleted.
-struct LastDeletions {
-    /// The revision that holds for a key whose class is not listed: [`Grant::deleted`].
-    any: u64,
-    /// The later revisions, by class of keys: [`Appendix::deletions`].
-    by_class: BTreeMap<u16, u64>,
-}
-
-fn deletions_of(state: &State, keys: &[Bytes]) -> LastDeletions {
+/// The [`Appendix::deletions`] for these keys: those that are later than [`Grant::deleted`].
+fn deletions_of(state: &State, keys: &[Bytes]) -> BTreeMap<u16, u64> {
     let classes = keys.iter().map(|key| state.root.class(key));
     let lasts = classes.map(|class| (class, state.deletions.last(class)));
-    let later = lasts.filter(|(_, last)| *last > state.deletions.any);
-    if state.context.has_split_recovery {
-        LastDeletions {
-            any: state.deletions.any,
-            by_class: later.collect(),
-        }
-    } else {
-        // A coordinator of release 0.3.0 reads only one revision. The latest is safe: at worst a `WATCH` fails
-        // needlessly.
-        let latest = later.map(|(_, last)| last).max();
-        LastDeletions {
-            any: latest.unwrap_or(state.deletions.any),
-            by_class: BTreeMap::new(),
-        }
-    }
+    lasts.filter(|(_, last)| *last > state.deletions.any).collect()
 }
 
 /// Grants a lock or queues the request. Returns the lock's ticket, or else the reply that refuses it.

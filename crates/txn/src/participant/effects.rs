@@ -27,7 +27,7 @@ impl Effects {
     /// may follow the call, because an abort would not roll back the leader's memory.
     pub(crate) async fn apply(self, tx: &Tx, first_slot: u16) -> Result<()> {
         checkpoints::on_transaction(tx, self.revision);
-        let may_align = !tx.context().has_split_recovery || self.signals.contains(&RECONCILED);
+        let may_align = self.signals.contains(&RECONCILED);
         {
             let state = &mut *tx.state();
             // Other jobs may have had the same revision meanwhile, but none with this slot.
@@ -66,9 +66,9 @@ impl Effects {
         }
         tx.keep_feed(Consumer::Backup, self.feed_kept_ms, self.revision).await?;
         let state = &mut *tx.state();
-        // A group that was rescued (refounded after losing its majority) serves again once a transaction over all slots
-        // has *aligned* it with the others. One that was prepared before the rescue has a lower revision, and must not
-        // align the group.
+        // A group that was rescued (refounded after losing its majority) serves again once the last transaction of
+        // reconciling has *aligned* it with the others. One that was prepared before the rescue has a lower revision,
+        // and must not align the group.
         let follows_rescue = self.revision >= state.revision_min() || active(Mutant::OldTransactionAligns);
         if self.is_of_bucket && may_align && follows_rescue && state.is_unaligned() {
             state.group().stored.aligned_min = state.context.revision_min;

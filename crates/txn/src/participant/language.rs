@@ -106,7 +106,7 @@ async fn serve_rare(tx: &Tx, request: Request) -> Result<Reply> {
         Request::HasScripts(shas) => script_copies::has_scripts(tx, &shas).await,
         // A rescue (the refounding of a group that has lost its majority) may have lost a flush of the script cache, so
         // the script may be one that was flushed.
-        Request::GetScript(_) if tx.state().awaits_reconciling() => Reply::Script(None),
+        Request::GetScript(_) if tx.state().is_unaligned() => Reply::Script(None),
         Request::GetScript(sha) => Reply::Script(Script::read(tx, sha).await),
         Request::KeepScript(script) => script_copies::keep_script(tx, &script).await,
         Request::CheckpointPermit => checkpoints::take_permit(tx),

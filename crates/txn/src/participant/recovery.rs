@@ -18,7 +18,7 @@ impl State {
         });
         let mapped = self.mapped_slots();
         let is_ready = !mapped.is_empty() && !self.root.restored.is_loading();
-        let repair = repair.or((is_ready && self.awaits_reconciling()).then_some(RecoveryAction::Reconcile));
+        let repair = repair.or((is_ready && self.is_unaligned()).then_some(RecoveryAction::Reconcile));
         let Some(group) = self.scope.group_mut() else {
             return Vec::new();
         };

@@ -22,7 +22,7 @@ use crate::tx::Tx;
 impl State {
     /// Turns the retained copy that begins at this slot into an orphaned range, which the sweep deletes. The caller
     /// saves the group's record.
-    pub(crate) fn release_copy(&mut self, first: u16) {
+    fn release_copy(&mut self, first: u16) {
         let foreign_bytes = self.foreign_bytes();
         let own_keys = self.own_keys();
         let retained = &mut self.group().stored.recovery.retained;

@@ -77,8 +77,7 @@ impl State {
     /// In a new group: true if it was rescued during this attempt, and so may have lost pieces that it has
     /// acknowledged.
     pub(crate) fn was_rescued_since_clearing(&mut self) -> bool {
-        let cleared_min = self.group().stored.recovery.cleared_min;
-        self.context.has_split_recovery && cleared_min != self.context.revision_min
+        self.group().stored.recovery.cleared_min != self.context.revision_min
     }
 
     /// In a new group: true if it has every piece of this attempt that it has acknowledged.
@@ -93,7 +92,7 @@ impl State {
             child,
             revision: self.root.revision,
             wall_ms: self.context.wall_ms,
-            is_dated: self.context.has_split_recovery,
+            is_dated: true,
         }
     }
 
@@ -263,9 +262,6 @@ pub(crate) async fn hand(tx: &Tx, held: LockHandle, attempt: u64, pieces: u64, k
         keys,
         bytes,
     });
-    if !state.context.has_split_recovery {
-        state.release_copy(slots.first);
-    }
     state.end_passing_locks();
     state.unlock(held.txn);
     state.save_group();
@@ -279,7 +275,7 @@ pub(crate) async fn hand(tx: &Tx, held: LockHandle, attempt: u64, pieces: u64, k
 /// the child has its own, so the parent is not reconciled meanwhile.
 fn handed(state: &State, mut handover: SplitHandover) -> Reply {
     handover.inheritance.count(state.root.outages);
-    if state.awaits_reconciling() {
+    if state.is_unaligned() {
         Reply::HandedUnaligned(handover)
     } else {
         Reply::Handed(handover)
@@ -353,8 +349,7 @@ pub(crate) async fn activate(tx: &Tx, handover: SplitHandover, is_aligned: bool)
         return Ok(Reply::Done);
     }
     let SplitHandover { inheritance, fork } = handover;
-    // Without split recovery the parent retains no copy, so the child must make do with what a rescue has left.
-    if tx.context().has_split_recovery && !tx.state().has_all_of(inheritance.attempt) {
+    if !tx.state().has_all_of(inheritance.attempt) {
         return Ok(Reply::Lost);
     }
     inherit(tx, &inheritance, Some(fork)).await?;

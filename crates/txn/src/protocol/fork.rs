@@ -17,8 +17,8 @@ pub struct Fork {
     /// The parent's last revision before the split. Both groups continue above it.
     pub revision: u64,
     pub wall_ms: u64,
-    /// Names that derive from this split include `wall_ms`. False if a node of release 0.3.0 may have handed out names
-    /// without it.
+    /// Names that derive from this split include `wall_ms`. False in the forks that release 0.3.0 has stored, whose
+    /// names were handed out without it.
     pub is_dated: bool,
 }
 

@@ -51,8 +51,7 @@ pub(crate) struct Grant {
     pub outage_ms: u64,
 }
 
-/// The fields of a grant that release 0.3.0 lacks. They are encoded after the reply, and left out if all are empty.
-/// They are not filled in until every node of the cluster runs a later release.
+/// The fields of a grant that are encoded after the reply, and left out if all are empty.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Appendix {
     /// For the [classes](crate::model::root::Root::class) of the job's keys: the revision of the last deletion.

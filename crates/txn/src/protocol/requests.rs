@@ -99,7 +99,6 @@ pub(crate) enum Request {
     /// Rebuilds the counts and the expiry index for a page of the restored records: `More` or `Done`.
     Finish { stage: u64, flushes: u64, revision: u64 },
 
-    // The rest are sent only with `JobContext::has_split_recovery`.
     /// Raises the group's revision or stores a checkpoint: `Revisions` or `Busy`.
     Align(Alignment),
     /// For the group of slot 0: the `Checkpoint` of this revision.

@@ -34,8 +34,7 @@ impl State {
     /// Fails unless the group serves clients. A new group does not before it has its slots, nor a rescued one
     /// (refounded after losing its majority) before it is reconciled with the others.
     pub(crate) fn check_serving(&mut self) -> Result<()> {
-        let obstacle = (self.awaits_slots() || self.awaits_reconciling()).then_some(Obstacle::Locked(SLOTS));
-        let obstacle = obstacle.or(self.is_unaligned().then_some(Obstacle::Needs(Need::Alignment)));
+        let obstacle = (!self.is_serving()).then_some(Obstacle::Locked(SLOTS));
         let may_continue = self.record_obstacle(obstacle);
         if may_continue { Ok(()) } else { Err(Error::OutOfReach) }
     }
@@ -106,9 +105,7 @@ impl State {
     /// Updates the *stamp*, the revision of the last change of a record that all groups share, because the job changes
     /// such a record. After a rescue the stamps tell which groups have the newest ones.
     pub(crate) fn stamp(&mut self) {
-        if self.context.has_split_recovery {
-            let stamp = Bytes::copy_from_slice(&self.revision().to_be_bytes());
-            self.write_set.write(names::STAMP, Some(stamp));
-        }
+        let stamp = Bytes::copy_from_slice(&self.revision().to_be_bytes());
+        self.write_set.write(names::STAMP, Some(stamp));
     }
 }

@@ -15,11 +15,11 @@ use crate::state::scope::Scope;
 
 impl State {
     /// Starts the steady calendar (a date that is set from the wall clock once, then follows the group's time), unless
-    /// it has been started, the date is disputed, or some member could not read it.
+    /// it has been started or the date is disputed.
     pub(crate) fn start_steady_calendar(&mut self) {
         let context = self.context;
         let serves = self.scope.group().is_some() && !self.awaits_slots();
-        if serves && context.has_split_recovery && !context.is_wall_clock_skewed {
+        if serves && !context.is_wall_clock_skewed {
             (self.root.calendar_shift_ms).get_or_insert(context.wall_ms.wrapping_sub(context.time_ms));
         }
     }
@@ -57,7 +57,7 @@ impl State {
         }
         // The rescue has lost a split, and the group may have been reconciled before the map showed the child.
         let is_late_child = is_rescued_leader && group.slots().end > split.slots.end;
-        if is_late_child && !keeps_slots && self.context.has_split_recovery {
+        if is_late_child && !keeps_slots {
             group.stored.aligned_min = UNALIGNED;
         }
         if group.slots().is_empty() && split.slots.first == 0 {
@@ -92,13 +92,6 @@ impl State {
     pub(crate) fn is_unaligned(&self) -> bool {
         let aligned_min = self.scope.group().map(|group| group.stored.aligned_min);
         aligned_min.is_some_and(|aligned_min| aligned_min < self.context.revision_min || aligned_min == UNALIGNED)
-    }
-
-    /// True if the group is unaligned, and reconciling will align it. While a member runs release 0.3.0, a client's
-    /// transaction over all slots does that instead.
-    #[inline]
-    pub(crate) fn awaits_reconciling(&self) -> bool {
-        self.is_unaligned() && self.context.has_split_recovery
     }
 
     pub(crate) fn is_serving(&self) -> bool {

@@ -305,7 +305,6 @@ fn a_transaction_over_all_slots_keeps_its_locks_for_four_waits_in_a_busy_group()
     let mut groups = [(0, 5), (5, SlotRange::ALL.end)].map(|(first, end)| group(SlotRange { first, end }));
     lock(&mut groups[1], LockMode::Exclusive);
     groups[1].context.may_wait = false;
-    groups[0].context.has_split_recovery = true;
     let map = Rc::new(Map::new([(0, 0), (5, 1)], false));
     let mut needs = Needs::default();
     needs.add(Need::Bucket);

@@ -10,7 +10,6 @@ use crate::coordinator::task::{CoordinatorTask, Report};
 use crate::database::languages::Languages;
 use crate::database::memory::Memory;
 use crate::fuzzing::{group, reply_to};
-use crate::model::context::Release;
 use crate::model::context::Split;
 use crate::model::head::{Expiry, Head, Kind};
 use crate::model::names::{self, Name};
@@ -19,6 +18,7 @@ use crate::model::slots::{SLOTS, SlotRange, slot_of};
 use crate::model::step::Ending;
 use crate::protocol::requests::Request;
 use crate::protocol::split::Piece;
+use crate::state::group::record::{GroupRecord, SplitRecovery};
 use crate::state::group::recovery_action::RecoveryAction;
 
 const LOWER: SlotRange = SlotRange { first: 0, end: 8_192 };
@@ -215,15 +215,28 @@ fn the_keys_of_a_parent_expire_while_it_retains_a_copy() {
     assert_eq!(pair.keys(0, SlotRange::ALL), moved);
 }
 
-/// A node of 0.3.0 could not read the record that lists the copy.
+/// Release 0.3.0 retained no copy, and did not store the `revision_min` at which the child was cleared.
 #[test]
-fn no_copy_is_retained_until_all_members_have_the_feature() {
-    let mut pair = Pair::before_split();
-    pair.0
-        .iter_mut()
-        .for_each(|group| group.context.set_release(Release::V0_3));
-    pair.split();
-    assert!(pair.0.iter().all(|group| group.records[&names::GROUP][0] == 1));
-    pair.0[0].sweep();
-    assert_eq!(pair.keys(0, UPPER).len(), 0);
+fn a_split_that_release_0_3_has_handed_over_but_not_activated_is_finished() {
+    for revision_min in [0, 1 << 44] {
+        let mut pair = Pair::after_split();
+        let moved = pair.keys(1, UPPER);
+        pair.0[1].database.set_replicated(true);
+        pair.run_recovery(0, RecoveryAction::Release(UPPER.first, UPPER.end));
+        assert_eq!(pair.keys(0, UPPER).len(), 0);
+
+        let child = &mut pair.0[1];
+        let waiting = GroupRecord {
+            slots: SlotRange::default(),
+            recovery: SplitRecovery::default(),
+            ..GroupRecord::decode(&child.records[&names::GROUP]).unwrap()
+        };
+        child.records.insert(names::GROUP, waiting.encode());
+        child.context.revision_min = revision_min;
+        map_to(child, SlotRange::default());
+        child.change_leader();
+        pair.split();
+        assert_eq!(pair.0[1].database.tx.state().group().slots(), UPPER);
+        assert_eq!(pair.keys(1, UPPER), moved);
+    }
 }

@@ -3,7 +3,6 @@
 use crate::coordinator::commit::script_copies::{fetch, spread};
 use crate::database::memory::Memory;
 use crate::fuzzing::group;
-use crate::model::context::Release;
 use crate::model::names::lasting;
 use crate::model::script_records::{SHA_BYTES, Script, Shelf, is_cached};
 use crate::model::slots::SlotRange;
@@ -86,16 +85,15 @@ fn a_rescued_group_gives_no_copy_before_it_is_reconciled() {
     assert!(get(&mut rescued, b'a').is_none());
 }
 
-/// Release 0.3.0 has no reconciling that the group could wait for.
 #[test]
-fn a_group_that_has_lost_a_flush_in_a_rescue_can_still_give_copies() {
+fn a_group_that_has_lost_a_flush_in_a_rescue_gives_copies_once_it_is_aligned() {
     let mut rescued = group(SlotRange::ALL);
-    rescued.context.set_release(Release::V0_3);
     let mut other = group(SlotRange::ALL);
     (other.records).insert(lasting(b'r', b""), 7_u64.to_be_bytes().to_vec().into());
     ask(&mut rescued, keep(b'a', 0));
     for (revision_min, expected) in [(0, Reply::Lost), (1 << 44, Reply::Done)] {
         rescued.context.revision_min = revision_min;
+        rescued.database.tx.state().group().stored.aligned_min = revision_min;
         let script = get(&mut rescued, b'a').expect("it was kept");
         assert_eq!(ask(&mut other, Request::KeepScript(script)), expected);
     }

@@ -30,9 +30,7 @@ impl Heads {
     pub fn within_reach(tx: &Tx, count: u32, from: Option<&[u8]>, slot: u16) -> Result<(Self, Option<u16>)> {
         let start = start_of(tx, from, slot)?;
         let first = names::slot_in(&start);
-        // A leader of release 0.3.0 could not continue from a slot.
-        let may_end = tx.context().has_split_recovery;
-        let end_slot = (tx.state().scope.readable_end(first)).filter(|end| may_end && (first + 1..SLOTS).contains(end));
+        let end_slot = (tx.state().scope.readable_end(first)).filter(|end| (first + 1..SLOTS).contains(end));
         let end = end_slot.map_or(tx.heads_from(0).1, |slot| names::at_slot(&start, slot));
         Ok((Self::between(start, end, count), end_slot))
     }

@@ -85,8 +85,6 @@ impl Tx {
             Scope::Group(group) if done.end < group.slots().end || state.own_keys() >= wanted.into() => {
                 return Ok(false);
             }
-            // A coordinator of release 0.3.0 would list a single slot.
-            Scope::Group(_) if !state.context.has_split_recovery => return Ok(false),
             Scope::Group(_) if is_nested => Need::Slot(done.end),
             Scope::Group(_) => Need::AllGroups,
             Scope::Transaction(locks) if locks.grant_of(done.end).is_some() => return Ok(true),

@@ -113,7 +113,7 @@ impl Tx {
 
     /// A transaction over several groups does not know whether their feeds are on.
     pub(crate) fn may_chunk(&self) -> bool {
-        self.context().has_chunks && !self.is_coordinated() && !self.state().root.feed.is_on()
+        !self.is_coordinated() && !self.state().root.feed.is_on()
     }
 
     /// Writes a chunked head with its string in its body.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use torc_txn::feed::{BackupPoint, Call, Keys, Position, Refusal, SNAPSHOT_KEPT_MS, Snapshot, Watcher, Write};
-use torc_txn::{Ending, Job, Memory, Name, Release, Replies};
+use torc_txn::{Ending, Job, Memory, Name, Replies};
 
 use crate::lines::{ask, memory};
 
@@ -181,7 +181,7 @@ fn while_a_member_may_run_release_0_5_a_backup_sends_and_stores_nothing_new() {
     assert!(mark.as_bytes().ends_with(&[1, 9]) && read.as_bytes().ends_with(&[2, 8, 0]));
     let records = [Call::Mark { kept_ms: 9 }, Call::Watch { kept_ms: 9 }].map(|call| {
         let mut memory = memory();
-        memory.context.set_release(Release::V0_5);
+        memory.context.has_release_0_6 = false;
         replies(&mut memory, &call.job());
         memory.records.clone()
     });

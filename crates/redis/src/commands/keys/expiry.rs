@@ -79,7 +79,6 @@ async fn hold(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let ms = u64::try_from(words[1].integer()?)
         .ok()
         .filter(|ms| *ms <= EXPIRY_HELD_MS_MAX);
-    tx.check_upgraded("holding expiry")?;
     tx.hold_expiry(ms.ok_or_else(too_long)?)?;
     Ok(Reply::OK)
 }

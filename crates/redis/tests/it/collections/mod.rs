@@ -40,13 +40,10 @@ fn shown(reply: &Reply) -> String {
 /// The answers in the file are those that Redis 7.0.15 gave.
 #[test]
 fn commands_answer_as_redis_does() {
-    for has_row_nodes in [false, true] {
-        let mut memory = Memory::new(None);
-        memory.context.has_row_nodes = has_row_nodes;
-        for line in include_str!("answers.txt").lines().filter(|line| !line.is_empty()) {
-            let (command, answer) = line.split_once(" => ").unwrap();
-            assert_eq!(run(&mut memory, command), answer, "{command}");
-        }
+    let mut memory = Memory::new(None);
+    for line in include_str!("answers.txt").lines().filter(|line| !line.is_empty()) {
+        let (command, answer) = line.split_once(" => ").unwrap();
+        assert_eq!(run(&mut memory, command), answer, "{command}");
     }
 }
 
@@ -124,24 +121,4 @@ fn a_trim_in_the_command_that_writes_the_first_part_leaves_no_record_behind() {
     run(&mut memory, &format!("xadd k maxlen 1 * f {}", "x".repeat(200)));
     memory.sweep();
     assert_eq!(memory.records.len(), records + 1);
-}
-
-#[test]
-fn the_bytes_of_a_sorted_set_stay_as_release_0_3_reads_them() {
-    let mut memory = Memory::new(None);
-    memory.context.set_release(torc_txn::Release::V0_3);
-    let writes = call(&mut memory, &format!("zadd k 1 a -1 {}", "x".repeat(129))).writes;
-    let hex = |record: Bytes| {
-        record
-            .iter()
-            .fold(String::new(), |text, byte| format!("{text}{byte:02x}"))
-    };
-    let records: Vec<String> = writes.into_iter().filter_map(|(_, record)| record.map(hex)).collect();
-    let body = concat!(
-        "010000",
-        "0002 05ffffffffffffff8740810101 0580808080808080f8bf010161",
-        "0002 079bf1cac6c48e1080808080808080f8bf010161 07bfbf959088a11affffffffffffff8740810101",
-    )
-    .replace(' ', "");
-    assert!(records.iter().any(|record| record.ends_with(&body)), "{records:?}");
 }

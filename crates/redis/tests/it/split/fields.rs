@@ -70,19 +70,20 @@ fn a_field_keeps_its_ttl_in_a_group_with_another_time() {
     }
 }
 
+/// Release 0.3.0 had no steady calendar, and none is started while the wall clock is disputed.
 #[test]
-fn a_ttl_that_was_set_beside_an_older_release_goes_on() {
+fn a_ttl_that_was_set_before_the_steady_calendar_goes_on() {
     let mut group = Bucket::of_one_group().groups.remove(0);
-    group.context.set_release(torc_txn::Release::V0_3);
+    group.context.is_wall_clock_skewed = true;
     tell(&mut group, "HSET a old 1 new 2; HPEXPIRE a 1000 FIELDS 1 old -> 2 [1]");
     let root = group.records.iter().find(|(name, _)| name[2] == b'R');
     assert_eq!(
         root.map(|(_, record)| record[0]),
         Some(1),
-        "every release reads that version"
+        "that version has no calendar"
     );
     group.pass(400);
-    group.context.set_release(torc_txn::Release::V0_4);
+    group.context.is_wall_clock_skewed = false;
     tell(&mut group, "HPEXPIRE a 1000 FIELDS 1 new -> [1]");
     group.context.wall_ms += HOUR_MS;
     tell(&mut group, "HPTTL a FIELDS 2 old new -> [600 1000]");

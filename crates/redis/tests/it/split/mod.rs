@@ -10,7 +10,7 @@ mod trims;
 use std::rc::Rc;
 
 use torc_redis::{Job, Memory, Redis, RedisReplies};
-use torc_txn::groups::{CoordinatorTask, Map, Needs, Report};
+use torc_txn::groups::{CoordinatorTask, Map, Needs, RecoveryAction, Report};
 use torc_txn::slots::{SLOTS, SlotRange};
 use torc_txn::{Ending, JobContext, Split};
 
@@ -62,6 +62,16 @@ impl Bucket {
         self.groups[0].context.split = with_slots(0, MIDDLE);
         self.groups[1].context.split = with_slots(MIDDLE, SLOTS);
         self.map = Rc::new(Map::new([(0, 0), (MIDDLE, 1)], false));
+    }
+
+    /// Lets the parent's sweep delete the copy that it retains of the child's records.
+    fn release_copy(&mut self) {
+        self.groups[1].database().set_replicated(true);
+        let context = self.groups[0].context;
+        let languages = Redis::default().into();
+        let release = RecoveryAction::Release(MIDDLE, SLOTS);
+        let task = CoordinatorTask::recovery(self.map.clone(), context, languages, 0, Vec::new(), release);
+        self.drive(task, |_| {});
     }
 
     fn change(&mut self, change: impl Fn(&mut JobContext)) {

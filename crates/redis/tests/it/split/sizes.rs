@@ -72,10 +72,12 @@ fn the_records_of_slots_that_have_left_neither_count_nor_are_evicted() {
         (Eviction::AllKeysLru, false),
     ] {
         let mut bucket = cache(Bucket::of_one_group(), eviction);
-        bucket.change(|context| context.has_split_recovery = keeps_copy);
         fill(&mut bucket.groups[0], "key", 0..200);
         // It grows behind the copy, until its slot is locked.
         bucket.split(|parent| drop(parent.call(&pipeline("APPEND a 0123456789"))));
+        if !keeps_copy {
+            bucket.release_copy();
+        }
         let left = |bucket: &Bucket| {
             let is_upper = |name: &&bytes::Bytes| matches!(owner_of(name), Owner::Slot(slot) if slot >= MIDDLE);
             bucket.groups[0].records.keys().filter(is_upper).count()

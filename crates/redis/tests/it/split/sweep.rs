@@ -11,10 +11,9 @@ fn aborted_cleanups_after_a_flush_and_a_split_are_reported_until_they_succeed() 
     let mut reported = BTreeSet::new();
     for steps in 0..10 {
         let mut bucket = Bucket::of_one_group();
-        // Without this feature the parent retains no copy of the slots that it gives away.
-        bucket.change(|context| context.has_split_recovery = false);
         ask(&mut bucket.groups[0], "SET a 1; SET b 1");
         bucket.split(|_| {});
+        bucket.release_copy();
         assert_eq!(bucket.ask("FLUSHDB"), "OK");
         let parent = &mut bucket.groups[0];
         parent.abort_after = Some(steps);

@@ -47,16 +47,6 @@ fn a_nested_transaction_is_routed_by_all_its_keys() {
 }
 
 #[test]
-fn beside_an_older_release_a_deletion_is_not_missed() {
-    let mut bucket = Bucket::of_two_groups();
-    bucket.change(|context| context.set_release(torc_txn::Release::V0_3));
-    let revision = bucket.ask("TORC.WATCH b").parse().expect("a revision");
-    ask(&mut bucket.groups[0], "SET b 1; DEL b");
-    let job = job(JobBuilder::transaction(&[(Bytes::from("b"), revision)]), "SET a 1");
-    assert_eq!(bucket.run(job, |_| {}), "nil");
-}
-
-#[test]
 #[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
 fn one_group_takes_as_many_writes_of_a_transaction_as_a_job_may_have() {
     let mut bucket = Bucket::of_two_groups();

@@ -95,8 +95,7 @@ impl Coordinator {
         let link = self.link.clone();
         let holds_up_all = mode != LockMode::Passing && slots.is_all() && self.map().ranges().count() > 1;
         // If one group is down, locks on all the others would stop the whole bucket in vain.
-        let asks_first = holds_up_all && link.state().context.has_split_recovery;
-        if asks_first && !passing_locks::all_answer(&link).await {
+        if holds_up_all && !passing_locks::all_answer(&link).await {
             return None;
         }
         let mut parts = self.map().share_out(slots);
@@ -124,7 +123,7 @@ impl Coordinator {
         // The timeout grows with each refusal, so that a slow link does not fail for ever.
         let timeout_ms = (LOCK_TIMEOUT_MS << self.refusals.min(2)).min(LOCK_EXPIRY_MS / 2);
         // If all groups have just answered, a busy one is not stuck behind a dead one, so it is worth asking again.
-        let mut repeats = if asks_first { REPEATS_MAX } else { 0 };
+        let mut repeats = if holds_up_all { REPEATS_MAX } else { 0 };
         let mut refusal = None;
         while let Some(asked) = parts.chunks(at_once).next() {
             let primary = locks.grants.first().map_or(asked[0].0, |granted| granted.group);
@@ -300,7 +299,7 @@ impl Coordinator {
     /// If one of the groups has lost its majority, was refounded, and has yet to be reconciled with the others:
     /// releases the locks, pauses, and returns true.
     pub(crate) async fn yields_to_reconciling(&self, locks: &HeldLocks) -> bool {
-        let yields = locks.is_unaligned() && self.link.state().context.has_split_recovery;
+        let yields = locks.is_unaligned();
         if yields {
             self.release(locks);
             self.link.sleep(LOCK_TIMEOUT_MS).await;

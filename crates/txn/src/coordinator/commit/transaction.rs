@@ -19,7 +19,6 @@ use crate::model::answers::CallId;
 use crate::model::context::JobContext;
 use crate::model::error::Error;
 use crate::model::job::{Job, Replies};
-use crate::model::limits::ENVELOPE_BYTES;
 use crate::model::redirect::Need;
 use crate::model::root::Root;
 use crate::model::script_records::Script;
@@ -55,7 +54,6 @@ impl CoordinatorTask {
                 reads.is_no_touch = context.has_release_0_6 && !language.uses_keys(&job);
             }
             let page = (languages.find(job.language())).and_then(|language| language.listed_page(&job));
-            let page = if context.has_split_recovery { page } else { None };
             if page.is_some() {
                 needs = Needs::default();
                 needs.add(Need::AllGroups);
@@ -65,7 +63,7 @@ impl CoordinatorTask {
                 && !link.is_cancelled()
                 && matches!(checkpoints::cover_all(&link).await, Err(AlignError::Again))
             {}
-            let is_queued = wait_ms > 0 && job.may_write() && context.has_split_recovery;
+            let is_queued = wait_ms > 0 && job.may_write();
             let position = is_queued.then(|| QueuePosition::new(&link, since_ms));
             // The time that a client has spent blocked on empty keys must not move it ahead in the lock queues.
             let since_ms = if wait_ms == 0 { since_ms } else { None };
@@ -121,13 +119,6 @@ impl Transaction {
             return false;
         };
         if self.coordinator.yields_to_reconciling(&locks).await {
-            return false;
-        }
-        // This happens only while a member runs release 0.3.0, which can't reconcile the groups after one has lost its
-        // majority and was refounded. The transaction then aligns them itself, by locking all slots.
-        if locks.is_unaligned() && !locks.meets(Need::Alignment) {
-            self.needs.add(Need::Alignment);
-            self.coordinator.release(&locks);
             return false;
         }
         if mode == LockMode::Passing
@@ -290,13 +281,9 @@ impl Transaction {
             is_unlogged: locks.mode == LockMode::Passing,
             ..link.state().context
         };
-        let limits = &mut context.limits;
-        if !context.has_split_recovery {
-            // A group of release 0.3.0 does not tell of its feed, and takes no request that is longer than a job.
-            limits.writes_bytes = (limits.writes_bytes / 2).min(limits.job_bytes - ENVELOPE_BYTES);
-        } else if locks.has_feed() {
+        if locks.has_feed() {
             // The change feed logs each write a second time.
-            limits.writes_bytes /= 2;
+            context.limits.writes_bytes /= 2;
         }
         let mut database = Database::new(self.languages.clone());
         {

@@ -19,7 +19,7 @@ impl CoordinatorTask {
         Self::new(map, context, async move |link| {
             let serves = match split(&link, parent, child, first).await {
                 Some(Child::Serves) => true,
-                Some(Child::LacksSlots) => context.has_split_recovery && claim(&link, child, first).await.is_some(),
+                Some(Child::LacksSlots) => claim(&link, child, first).await.is_some(),
                 None => false,
             };
             if serves {

@@ -14,23 +14,21 @@ use crate::protocol::split::Offer;
 /// the lowest goes first. `None` if this attempt has failed.
 pub(crate) async fn claim(link: &Link, child: GroupNumber, first: u16) -> Option<()> {
     let map = link.map();
-    let has_split_recovery = link.state().context.has_split_recovery;
     let end = map.ranges().find(|(_, slots)| slots.contains(first))?.1.end;
     let below = Vec::from_iter(map.ranges().filter(|(_, slots)| slots.first < first));
     let mut nearest = None;
     for (parent, _) in below.into_iter().rev() {
         if split(link, parent, child, first).await? == Child::Serves {
             return Some(());
-        } else if has_split_recovery {
-            let offer = match link.call(parent, &Request::Offer(SlotRange { first, end })).await? {
-                Reply::Offer(offer) if offer.inheritance.is_valid() => offer,
-                _ => return None,
-            };
-            if offer.has_copy {
-                return take_offer(link, parent, child, offer).await;
-            }
-            nearest.get_or_insert((parent, offer));
         }
+        let offer = match link.call(parent, &Request::Offer(SlotRange { first, end })).await? {
+            Reply::Offer(offer) if offer.inheritance.is_valid() => offer,
+            _ => return None,
+        };
+        if offer.has_copy {
+            return take_offer(link, parent, child, offer).await;
+        }
+        nearest.get_or_insert((parent, offer));
     }
     let Some((parent, offer)) = nearest else {
         return link.call(child, &Request::TakeMappedSlots).await.map(drop);

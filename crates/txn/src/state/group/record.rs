@@ -47,8 +47,7 @@ pub(crate) struct OrphanedKeys {
     pub flushes: u64,
 }
 
-/// What lets a split survive a rescue. It is not written until every node of the cluster supports version 2 of the
-/// record.
+/// What lets a split survive a rescue.
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct SplitRecovery {
     /// The copies that the group retains for its children. Their slots don't overlap.
