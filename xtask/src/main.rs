@@ -45,8 +45,6 @@ struct Arguments {
 enum Task {
     /// Run the checks of CI, or the named steps.
     Ci(ci::Options),
-    /// After an edit: run the tests whose programs have changed since they passed, the quick ones first.
-    Test,
     /// Check the rules of this tree that no compiler checks.
     Tidy,
     /// Run the command lines of the last release's manual with that release and with this tree, and compare.
@@ -57,7 +55,7 @@ enum Task {
     Site,
     /// Make the tarball, the Debian package and the container image in target/artifacts.
     Dist(dist::Options),
-    /// Compare one node with Redis at the same durability, and measure three nodes.
+    /// Compare Torc with Valkey, Redis, Kvrocks and etcd, and measure what its own mechanisms cost.
     Bench(bench::Options),
     /// Run real nodes under load, ring changes and every kind of fault, and check what clients were promised.
     Chaos(chaos::Options),
@@ -97,7 +95,6 @@ fn main() -> ExitCode {
     let simulate = |job, arguments: &[String]| simulator::run(&root, job, arguments, SIMULATOR_TIME_MAX);
     let result = match Arguments::parse().task {
         Task::Ci(options) => ci::run(&root, &options),
-        Task::Test => ci::test(&root),
         Task::Tidy => tidy::run(&root),
         Task::OldManual(options) => old_manual::run(&root, &options).map(drop),
         Task::Clients => ci::prepare_clients(&root).map(|clients| println!("ready: {clients}")),

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
 use rustix::process::{Pid, Signal};
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use torc_testkit::client::Client;
 pub use torc_testkit::node::torc_config;
 pub use torc_testkit::process::logged;
@@ -28,8 +28,7 @@ const LAST_PORT: u16 = 21_000;
 const PORTS: u16 = 80;
 
 /// When a write counts as done, by its names on both sides.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "snake_case")]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Durability {
     /// After its sync: Redis `appendfsync always`, Torc `synced`.
     Always,

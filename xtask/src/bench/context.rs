@@ -1,9 +1,11 @@
-//! What every part of the benchmarks is given: the options, the programs to measure and a folder for data.
+//! What every part of the benchmarks is given: the options, the program to measure and a folder for data.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use super::measuring::load::{Disk, Generator};
+use anyhow::Context;
+
+use super::measuring::load::Generator;
 use super::options::Options;
 use super::rival::Rival;
 use crate::children;
@@ -16,29 +18,55 @@ pub struct Bench {
     pub root: PathBuf,
     pub options: Options,
     pub program: PathBuf,
-    /// An older `torc`.
-    pub before: Option<PathBuf>,
     pub data: PathBuf,
-    pub generator: Generator,
-    pub pairs: usize,
 }
 
 impl Bench {
-    /// The disk's rate, as `torc bench` measures it.
-    pub fn disk(&self) -> anyhow::Result<Disk> {
-        let server = Server::start(Kind::Torc, &self.program, &self.fresh("disk")?, Durability::Always)?;
-        let generator = Generator {
-            keys: 1,
-            ..self.generator.clone()
+    /// Finds or builds the program, and makes the folder for data.
+    pub fn prepare(root: &Path, options: &Options) -> anyhow::Result<Self> {
+        let program = match &options.program {
+            Some(program) => program.canonicalize().with_context(|| program.display().to_string())?,
+            None => server::build(root)?,
         };
-        generator.fill(&server)
+        let data = options.dir.clone().unwrap_or_else(|| root.join("target/bench"));
+        std::fs::create_dir_all(&data).with_context(|| format!("cannot make {}", data.display()))?;
+        Ok(Self {
+            root: root.to_owned(),
+            options: options.clone(),
+            program,
+            data,
+        })
+    }
+
+    /// Prints what all figures depend on. Fails if the folder for data is in memory.
+    pub fn print_machine(&self) -> anyhow::Result<()> {
+        let server = Server::start(Kind::Torc, &self.program, &self.fresh("disk")?, Durability::Always)?;
+        let disk = self.generator(1).measure_disk(&server, &self.data)?;
+        println!(
+            "Servers and load generators share {} processors. The disk has {}, and does {:.0} syncs a second.",
+            std::thread::available_parallelism()?,
+            disk.file_system,
+            disk.fdatasync_per_second
+        );
+        Ok(())
+    }
+
+    /// `torc bench` on this many keys, with values of 100 bytes.
+    pub fn generator(&self, keys: u64) -> Generator {
+        Generator {
+            program: self.program.clone(),
+            keys,
+            value_bytes: 100,
+        }
     }
 
     /// The versions of Torc and of the rivals, which are installed if need be.
-    pub fn versions(&self, rivals: &[Rival]) -> anyhow::Result<Vec<String>> {
-        let torc = children::said(Command::new(&self.program).arg("--version"));
-        let rivals = rivals.iter().map(|rival| rival.version(&self.root));
-        std::iter::once(torc).chain(rivals).collect()
+    pub fn versions(&self, rivals: &[Rival]) -> anyhow::Result<String> {
+        let mut versions = vec![children::said(Command::new(&self.program).arg("--version"))?];
+        for rival in rivals {
+            versions.push(rival.version(&self.root)?);
+        }
+        Ok(versions.join(", "))
     }
 
     pub fn fresh(&self, name: &str) -> anyhow::Result<PathBuf> {

@@ -1,8 +1,6 @@
-//! The servers of a comparison on one node: Torc, an older Torc, and its rivals from conda-forge.
+//! The servers of a comparison on one node: Torc, and its rivals from conda-forge.
 
 use std::time::Duration;
-
-use anyhow::Context;
 
 use super::context::Bench;
 use super::measuring::connection::Connection;
@@ -23,8 +21,6 @@ pub enum Mode {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Role {
     Torc(Mode),
-    /// The `torc` of `--before`.
-    Before(Mode),
     Rival(Rival),
 }
 
@@ -54,24 +50,10 @@ impl Mode {
 }
 
 impl Role {
-    /// A Torc for each mode, the same of `--before`, and the rivals.
-    pub fn all(bench: &Bench, modes: &[Mode], rivals: &[Rival]) -> Vec<Self> {
-        let mut roles = Vec::new();
-        for &mode in modes {
-            roles.push(Self::Torc(mode));
-            roles.extend(bench.before.as_ref().map(|_| Self::Before(mode)));
-        }
-        roles.extend(rivals.iter().copied().map(Self::Rival));
-        roles
-    }
-
-    /// The heading of its column.
-    pub fn heading(self) -> String {
-        match self {
-            Self::Torc(_) => "Torc".to_owned(),
-            Self::Before(_) => "Torc before".to_owned(),
-            Self::Rival(rival) => format!("{rival:?}"),
-        }
+    /// A Torc for each mode, and then the rivals.
+    pub fn all(modes: &[Mode], rivals: &[Rival]) -> Vec<Self> {
+        let torcs = modes.iter().copied().map(Self::Torc);
+        torcs.chain(rivals.iter().copied().map(Self::Rival)).collect()
     }
 }
 
@@ -79,24 +61,22 @@ impl Entrant {
     /// Starts it on an empty folder. `torc` is the kind of a Torc; `more` are further arguments of a rival.
     pub fn start(bench: &Bench, role: Role, durability: Durability, torc: Kind, more: &str) -> anyhow::Result<Self> {
         let name = match role {
-            Role::Torc(mode) | Role::Before(mode) => format!("{}, {}", role.heading(), mode.name()),
-            Role::Rival(_) => role.heading(),
+            Role::Torc(mode) => format!("Torc-{}", mode.name()),
+            Role::Rival(rival) => format!("{rival:?}"),
         };
-        let folder = bench.fresh(&name.to_lowercase().replace(',', "").replace(' ', "-"))?;
-        let start_torc =
-            |program, mode: Mode| anyhow::Ok((Server::start(torc, program, &folder, durability)?, mode.database()));
-        let start_rival = |rival: Rival| {
-            let mut settings = rival.settings(durability);
-            settings.extend(more.split_whitespace().map(str::to_owned));
-            let program = rival.program(&bench.root)?;
-            anyhow::Ok((Server::start_with(Kind::Redis, &program, &folder, settings)?, 0))
-        };
+        let folder = bench.fresh(&name.to_lowercase())?;
         let (server, database) = match role {
-            Role::Torc(_) if bench.options.self_check => start_rival(Rival::Redis),
-            Role::Torc(mode) => start_torc(&bench.program, mode),
-            Role::Before(mode) => start_torc(bench.before.as_ref().context("there is no --before")?, mode),
-            Role::Rival(rival) => start_rival(rival),
-        }?;
+            Role::Torc(mode) => (
+                Server::start(torc, &bench.program, &folder, durability)?,
+                mode.database(),
+            ),
+            Role::Rival(rival) => {
+                let mut settings = rival.settings(durability);
+                settings.extend(more.split_whitespace().map(str::to_owned));
+                let program = rival.program(&bench.root)?;
+                (Server::start_with(Kind::Redis, &program, &folder, settings)?, 0)
+            }
+        };
         let entrant = Self { name, server, database };
         retry_for(ELECTION_TIME_MAX, || entrant.connect()?.ask(&["EXISTS", "key"]))?;
         Ok(entrant)

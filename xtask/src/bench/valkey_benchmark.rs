@@ -81,23 +81,17 @@ impl ValkeyBenchmark {
     }
 }
 
-/// Parses the output of `valkey-benchmark`. Its last line has the test, the rate, and then milliseconds: mean, least,
-/// p50, p95, p99 and most.
+/// Parses the output of `valkey-benchmark`, whose last line has the test and then the rate. Latencies are not taken.
 fn read(said: &str, operations: u64) -> anyhow::Result<Answered> {
     ensure!(!said.contains("Error"), "valkey-benchmark met an error: {said}");
-    let cells = Vec::from_iter(said.lines().last().unwrap_or_default().split(','));
-    let number = |at: usize| {
-        let number = cells
-            .get(at)
-            .and_then(|cell| cell.trim_matches('"').parse::<f64>().ok());
-        number.with_context(|| format!("valkey-benchmark gives no result: {said}"))
-    };
+    let cell = said.lines().last().and_then(|line| line.split(',').nth(1));
+    let rate = cell.and_then(|cell| cell.trim_matches('"').parse::<f64>().ok());
+    let rate = rate.with_context(|| format!("valkey-benchmark gives no result: {said}"))?;
     Ok(Answered {
         operations,
         // Its clock counts milliseconds, so a shorter run has an infinite rate.
-        operations_per_second: number(1)?.min(operations as f64 * 1e3),
-        p50_us: number(4)? * 1e3,
-        p99_us: number(6)? * 1e3,
+        operations_per_second: rate.min(operations as f64 * 1e3),
+        ..Answered::default()
     })
 }
 
@@ -109,9 +103,7 @@ mod tests {
 
     #[test]
     fn a_run_with_an_error_or_without_a_result_has_no_rate() {
-        let answered = read(RESULT, 100).expect("a result");
-        let numbers = [answered.operations_per_second, answered.p50_us, answered.p99_us];
-        assert_eq!(numbers, [5_000.0, 250.0, 500.0]);
+        assert_eq!(read(RESULT, 100).expect("a result").operations_per_second, 5_000.0);
         assert!(read(&format!("Error from server: WRONGMODE\n{RESULT}"), 100).is_err());
         assert!(read("\"test\",\"rps\"\n", 100).is_err());
     }

@@ -75,12 +75,8 @@ impl Workload {
         }
         .with_context(|| format!("cannot fill {}", entrant.name))?;
         Reading::at_rest(&entrant.server.pids)?;
-        Ok(self.test())
-    }
-
-    /// The arguments for `valkey-benchmark`'s own test of this name; it has none of the limiter.
-    pub fn test(self) -> String {
-        format!("-t {}", self.name().to_lowercase())
+        // `valkey-benchmark` has a test of each of these commands.
+        Ok(format!("-t {}", self.name().to_lowercase()))
     }
 }
 

@@ -14,7 +14,7 @@ mod scenarios;
 use std::ffi::OsStr;
 use std::fs::File;
 use std::path::Path;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -30,7 +30,6 @@ use self::clients::writer::{Totals, Writer, all_at_once, under_load};
 use self::nodes::cluster::Cluster;
 pub use self::options::Options;
 use self::reporting::report::Report;
-use self::reporting::sample::Sampler;
 use self::scenarios::meter::{self, Meter};
 use self::scenarios::{calm, rotation, rounds, securing, sites, stages, upgrade, wave};
 use crate::{children, server};
@@ -136,7 +135,6 @@ fn inject_fault(
     writers: &mut [Writer],
     tally: &Arc<Mutex<Totals>>,
 ) -> anyhow::Result<()> {
-    let mut sampler = Sampler::new(cluster, tally);
     let mut marks = Vec::new();
     let strong = Strong::new(cluster)?;
     // These clients don't sign their requests.
@@ -159,7 +157,7 @@ fn inject_fault(
                 scope.spawn(|| bank.work(options.seed, is_over));
             }
             scope.spawn(|| merging.work(options.seed, is_over));
-            sampler.work(is_over);
+            watch_memory(cluster, is_over);
         })
     };
     let ended = under_load(writers, beside, || {
@@ -192,21 +190,21 @@ fn inject_fault(
     all_at_once(writers, Writer::check_everything);
     let count = unequal.as_ref().ok().copied();
     std::fs::create_dir_all(out)?;
-    let mut report = Report::new(
-        options.seed,
-        cluster,
-        tally,
-        sampler.into_samples(),
-        marks,
-        count,
-        strong.judge(judge, out)?,
-    );
+    let mut report = Report::new(options.seed, cluster, tally, marks, count, strong.judge(judge, out)?);
     report.tables = tables.map(|tables| tables.judge(judge, out)).transpose()?;
     report.write(out).context("cannot write the report")?;
     println!("{}chaos: report in {}", report.summary(), out.display());
     unequal?;
     ensure!(report.is_clean(), "the run was not clean");
     Ok(())
+}
+
+/// Notes the nodes' peak memory once a second, since the system forgets it when a process ends by itself.
+fn watch_memory(cluster: &Cluster, is_over: &AtomicBool) {
+    while !is_over.load(Ordering::Relaxed) {
+        cluster.peak();
+        std::thread::sleep(Duration::from_secs(1));
+    }
 }
 
 #[cfg(test)]

@@ -27,10 +27,10 @@ pub struct Options {
     #[arg(long, default_value_t = 256)]
     pub partitions: u32,
     /// A fault lasts up to this many seconds.
-    #[arg(long, default_value_t = 25, alias = "trouble-seconds")]
+    #[arg(long, default_value_t = 25)]
     pub fault_seconds: u64,
     /// Only these faults.
-    #[arg(long, value_delimiter = ',', alias = "troubles")]
+    #[arg(long, value_delimiter = ',')]
     pub faults: Vec<Fault>,
     /// Only these changes of the ring.
     #[arg(long, value_delimiter = ',')]
@@ -65,7 +65,7 @@ pub struct Options {
     /// The nodes share four machines, so that the fault kill-machine strikes several.
     #[arg(long, conflicts_with_all = ["calm", "wave", "upgrade_to"])]
     pub machines: bool,
-    /// Where chaos.json, chaos.svg and the histories strong.jsonl and tables.jsonl go.
+    /// Where chaos.json and the histories strong.jsonl and tables.jsonl go.
     #[arg(long, default_value = "target/chaos")]
     pub out: PathBuf,
 }

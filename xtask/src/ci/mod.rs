@@ -1,6 +1,6 @@
 //! `cargo xtask ci`: the checks that every change must pass, in one command. `--all` adds the long checks,
 //! which must pass before a capability is called done. They take hours, so it runs only the steps that have not yet
-//! passed on their present inputs.
+//! passed on the present commit.
 //!
 //! Steps run in rounds, and the lanes of a round run side by side. A failed step does not hide the others, unless they
 //! need what it makes. At the end no process that a step started may be alive.
@@ -8,11 +8,11 @@
 mod aside;
 mod builds;
 mod clients;
-mod history;
-mod inputs;
+mod git;
 mod macos;
 mod migrate;
 mod outcome;
+mod passed;
 mod plan;
 mod programs;
 mod recipe;
@@ -24,42 +24,34 @@ mod table;
 mod test_count;
 mod test_steps;
 mod testing;
-mod tree;
 
 use std::path::Path;
 use std::time::Instant;
 
-use anyhow::{Context, anyhow, ensure};
+use anyhow::ensure;
 
 pub use self::clients::prepare as prepare_clients;
-use self::history::History;
 use self::plan::{Round, Step};
 use self::run::Run;
 use self::simulation::{FULL_SEARCH, SEARCH};
-use self::steps::{AFTER_AN_EDIT, PLAN};
+use self::steps::PLAN;
 use crate::base::not_run;
 use crate::children;
 
 #[derive(clap::Args, Default)]
 pub struct Options {
     /// Steps to run, one after another, with those that they need; all but the long checks if none is named.
-    /// `search:KIND` is one kind of seeds, and `search` every kind that has not yet passed on these sources.
+    /// `search:KIND` is one kind of seeds, and `search` every kind that has not yet passed on this commit.
     steps: Vec<String>,
-    /// The long checks too. A step that has passed is not run again until its inputs change.
+    /// The long checks too. A step that has passed on this commit is not run again.
     #[arg(long, conflicts_with = "steps")]
     all: bool,
     /// Search all seeds of the simulator, not a tenth: `full-search` takes the place of `search`.
     #[arg(long)]
     all_seeds: bool,
     /// Leave out `quick-tests`, since plain `cargo test` has just passed.
-    #[arg(long, conflicts_with_all = ["steps", "all", "status"])]
+    #[arg(long, conflicts_with_all = ["steps", "all"])]
     after_cargo_test: bool,
-    /// First forget every outcome that counts for this tree, the simulator's too.
-    #[arg(long)]
-    fresh: bool,
-    /// Run nothing: print the table of --all for this tree, and fail unless every step has passed.
-    #[arg(long, conflicts_with_all = ["steps", "fresh"])]
-    status: bool,
 }
 
 impl Options {
@@ -76,12 +68,11 @@ impl Options {
         if !self.steps.is_empty() {
             return plan::find(PLAN, &self.names());
         }
-        let is_all = self.all || self.status;
         ensure!(
-            is_all || !self.all_seeds,
+            self.all || !self.all_seeds,
             "--all-seeds needs --all, or the step `search`"
         );
-        let rounds = PLAN.iter().filter(|round| is_all || !round.is_long);
+        let rounds = PLAN.iter().filter(|round| self.all || !round.is_long);
         let mut steps = Vec::from_iter(rounds.flat_map(Round::steps));
         let other_search = if self.all_seeds { SEARCH } else { FULL_SEARCH };
         steps.retain(|step| step.name != other_search.name);
@@ -95,75 +86,33 @@ impl Options {
 /// Runs the named steps, or the plan.
 pub fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
     let started = Instant::now();
-    let is_all = options.all || options.status;
     let steps = options.chosen()?;
     let names = options.names();
-    // Without git there is no history, and only `--all` needs one.
-    let history = match History::open(root) {
-        Err(error) if is_all => return Err(error),
-        history => history,
-    };
-    if let Ok(history) = &history
-        && options.fresh
-    {
-        history.forget()?;
-    }
-    let run = Run::new(root, &names, history);
+    let run = Run::new(root, &names);
     children::adopt_orphans()?;
-    if !options.steps.is_empty() {
-        one_by_one(&run, &steps);
-    } else if !is_all {
-        in_rounds(&run, &steps);
-    } else if !options.status {
-        let left = steps.iter().filter(|step| !run.has_passed(step));
-        in_rounds(&run, &plan::find(PLAN, &Vec::from_iter(left.map(|step| step.name)))?);
+    if names.is_empty() {
+        let is_left = |name: &&str| !(options.all && run.passed.has(name));
+        let left = Vec::from_iter(steps.iter().map(|step| step.name).filter(is_left));
+        let due = plan::find(PLAN, &left)?;
+        PLAN.iter().for_each(|round| run.round(round, &due));
+    } else {
+        for step in &steps {
+            run.step(step);
+            run.look_for_survivors(&[step]);
+        }
     }
-    let verdict = sum_up(&run, &steps, is_all);
-    let one_tree = run.ensure_one_tree(&steps);
-    let tree = match (&one_tree, tree::clean_commit(root)) {
-        (Err(error), _) => format!("not all remembered: {error:#}"),
-        (Ok(()), Some(commit)) => format!("on commit {commit}"),
-        (Ok(()), None) => "on a tree with uncommitted changes".to_owned(),
-    };
-    println!("ci: {:.1} s, {tree}", started.elapsed().as_secs_f32());
-    println!("{}", verdict?);
-    if is_all {
-        one_tree.context("the steps have not passed on one tree")?;
-    }
-    Ok(())
-}
 
-/// `cargo xtask test`.
-pub fn test(root: &Path) -> anyhow::Result<()> {
-    let run = Run::new(root, &[], Err(anyhow!("these are not the steps of `ci`")));
-    let steps = Vec::from_iter(AFTER_AN_EDIT);
-    children::adopt_orphans()?;
-    one_by_one(&run, &steps);
-    println!("{}", sum_up(&run, &steps, false)?);
-    Ok(())
-}
-
-fn one_by_one(run: &Run, steps: &[&Step]) {
-    for step in steps {
-        run.step(step);
-        run.look_for_survivors(&[step]);
-    }
-}
-
-fn in_rounds(run: &Run, steps: &[&Step]) {
-    for round in PLAN {
-        let mut due = Vec::from_iter(round.steps());
-        due.retain(|step| steps.iter().any(|other| other.name == step.name));
-        run.round(round, &due);
-        run.look_for_survivors(&due);
-    }
-}
-
-/// Prints the table, and gives its verdict.
-fn sum_up(run: &Run, steps: &[&Step], is_all: bool) -> anyhow::Result<String> {
     let rows = Vec::from_iter(steps.iter().flat_map(|step| run.rows(step)));
     println!("\n{}", table::format(&rows));
-    table::verdict(&rows, is_all || not_run::is_fatal())
+    let is_unchanged = run.passed.is_tree_unchanged();
+    let tree = match &run.passed.commit {
+        Some(commit) if is_unchanged => format!("commit {commit}"),
+        _ => "a tree with changes".to_owned(),
+    };
+    println!("ci: {:.1} s, on {tree}", started.elapsed().as_secs_f32());
+    println!("{}", table::verdict(&rows, options.all || not_run::is_fatal())?);
+    ensure!(is_unchanged || !options.all, "the tree has changed during the run");
+    Ok(())
 }
 
 #[cfg(test)]

@@ -1,29 +1,36 @@
 //! How a step has ended.
 
-use serde::{Deserialize, Serialize};
-
 use crate::base::not_run::NotRun;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Outcome {
     Passed,
+    /// An earlier run has passed it on the same commit.
+    PassedEarlier,
     Failed,
     /// The step, or a part of it, did not run.
     NotRun,
 }
 
 /// One run of one step.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone)]
 pub struct Record {
     pub step: String,
     pub outcome: Outcome,
     /// The step's remark if it passed, and otherwise the reason why not.
     pub detail: String,
     pub seconds: f32,
-    /// An earlier process ran it.
-    #[serde(skip)]
-    pub is_earlier: bool,
+}
+
+impl Outcome {
+    pub fn in_words(self) -> &'static str {
+        match self {
+            Self::Passed => "passed",
+            Self::PassedEarlier => "passed earlier",
+            Self::Failed => "FAILED",
+            Self::NotRun => "NOT RUN",
+        }
+    }
 }
 
 impl Record {
@@ -39,24 +46,17 @@ impl Record {
             outcome,
             detail,
             seconds,
-            is_earlier: false,
         }
     }
 
-    pub fn not_started(step: &str) -> Self {
-        Self::new(step, Err(NotRun("not yet on this tree".to_owned()).into()), 0.0)
+    pub fn not_run(step: &str, why: String) -> Self {
+        Self::new(step, Err(NotRun(why).into()), 0.0)
     }
 
-    pub fn has_passed(&self) -> bool {
-        self.outcome == Outcome::Passed
-    }
-
-    pub fn outcome_in_words(&self) -> &'static str {
-        match self.outcome {
-            Outcome::Passed if self.is_earlier => "passed earlier",
-            Outcome::Passed => "passed",
-            Outcome::Failed => "FAILED",
-            Outcome::NotRun => "NOT RUN",
+    pub fn passed_earlier(step: &str) -> Self {
+        Self {
+            outcome: Outcome::PassedEarlier,
+            ..Self::new(step, Ok(String::new()), 0.0)
         }
     }
 }

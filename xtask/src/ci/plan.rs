@@ -4,20 +4,17 @@ use std::path::Path;
 
 use anyhow::bail;
 
-use super::inputs::Inputs;
-
 pub struct Step {
     pub name: &'static str,
     /// Steps that make what this one uses. They come earlier in the plan, and run whenever this one does.
     pub needs: &'static [&'static str],
-    pub inputs: Inputs,
     pub work: Work,
 }
 
 pub enum Work {
     /// Returns a remark for the table.
     Whole(fn(&Path) -> anyhow::Result<String>),
-    /// Lists parts, each of which runs and is remembered on its own, as `STEP:PART`.
+    /// Lists parts, each of which has its own outcome, as `STEP:PART`.
     InParts(fn(&Path) -> anyhow::Result<Vec<Part>>),
 }
 
@@ -36,7 +33,6 @@ pub struct Round {
     pub is_long: bool,
 }
 
-/// A step that depends on the whole tree.
 pub const fn step(
     name: &'static str,
     needs: &'static [&'static str],
@@ -45,20 +41,7 @@ pub const fn step(
     Step {
         name,
         needs,
-        inputs: Inputs::Tree,
         work: Work::Whole(run),
-    }
-}
-
-/// A step that runs no code of the simulator, and so holds across an edit of it.
-pub const fn product_step(
-    name: &'static str,
-    needs: &'static [&'static str],
-    run: fn(&Path) -> anyhow::Result<String>,
-) -> Step {
-    Step {
-        inputs: Inputs::Product,
-        ..step(name, needs, run)
     }
 }
 
@@ -69,18 +52,12 @@ impl Round {
 }
 
 impl Step {
-    /// The `PART` of a name `STEP:PART`, if it is one of this step's.
-    pub fn part_in<'a>(&self, name: &'a str) -> Option<&'a str> {
-        let part = name.strip_prefix(self.name)?.strip_prefix(':');
-        if matches!(self.work, Work::InParts(_)) {
-            part
-        } else {
-            None
+    /// True for the step's own name, and for `STEP:PART` if it has parts.
+    pub fn is_named_by(&self, name: &str) -> bool {
+        match name.split_once(':') {
+            Some((step, _)) => step == self.name && matches!(self.work, Work::InParts(_)),
+            None => name == self.name,
         }
-    }
-
-    fn is_named_by(&self, name: &str) -> bool {
-        self.name == name || self.part_in(name).is_some()
     }
 }
 

@@ -1,4 +1,4 @@
-//! One run of steps: starts them, and keeps their outcomes beside those of earlier runs on the same inputs.
+//! One run of steps: starts them, and keeps their outcomes.
 
 use std::path::Path;
 use std::sync::{Mutex, MutexGuard};
@@ -6,11 +6,9 @@ use std::time::{Duration, Instant};
 
 use anyhow::{anyhow, ensure};
 
-use super::history::History;
-use super::inputs::Inputs;
 use super::outcome::{Outcome, Record};
+use super::passed::Passed;
 use super::plan::{Part, Round, Step, Work};
-use crate::base::not_run::NotRun;
 use crate::children;
 
 /// How long a process may take to end after the step that started it.
@@ -20,38 +18,18 @@ pub struct Run<'a> {
     root: &'a Path,
     /// The steps and parts that the command line names.
     named: &'a [String],
-    state: Mutex<State>,
-}
-
-struct State {
-    /// The latest record of each step and part.
-    records: Vec<Record>,
-    /// Where outcomes are stored, or why they are not.
-    history: anyhow::Result<History>,
-    /// Steps whose products are missing, because they failed or needed one that did.
-    broken: Vec<&'static str>,
-}
-
-impl State {
-    fn put(&mut self, record: Record) {
-        match self.records.iter_mut().find(|other| other.step == record.step) {
-            Some(other) => *other = record,
-            None => self.records.push(record),
-        }
-    }
+    pub passed: Passed<'a>,
+    records: Mutex<Vec<Record>>,
 }
 
 impl<'a> Run<'a> {
-    pub fn new(root: &'a Path, named: &'a [String], history: anyhow::Result<History>) -> Self {
-        let earlier = history.as_ref().map(History::read).unwrap_or_default();
-        let mut state = State {
-            records: Vec::new(),
-            history,
-            broken: Vec::new(),
-        };
-        earlier.into_iter().for_each(|record| state.put(record));
-        let state = Mutex::new(state);
-        Self { root, named, state }
+    pub fn new(root: &'a Path, named: &'a [String]) -> Self {
+        Self {
+            root,
+            named,
+            passed: Passed::open(root),
+            records: Mutex::default(),
+        }
     }
 
     /// Runs those steps of a round that are `due`, its lanes at the same time.
@@ -69,83 +47,67 @@ impl<'a> Run<'a> {
                 });
             }
         });
+        self.look_for_survivors(&Vec::from_iter(round.steps().filter(is_due)));
     }
 
     pub fn step(&self, step: &Step) {
-        let missing = step.needs.iter().find(|needed| self.state().broken.contains(needed));
-        let outcome = match (missing, &step.work) {
-            (Some(missing), _) => self.attempt(step.name, step.inputs, || {
-                Err(NotRun(format!("it needs `{missing}`")).into())
-            }),
-            (None, Work::Whole(run)) => self.attempt(step.name, step.inputs, || run(self.root)),
-            (None, Work::InParts(list)) => {
-                let mut parts = Vec::new();
-                let outcome = self.attempt(step.name, step.inputs, || {
-                    parts = self.enrol(step, list(self.root)?)?;
-                    Ok(format!("{} parts to run", parts.len()))
-                });
-                for part in parts {
-                    self.attempt(&part.name, step.inputs, part.run);
-                }
-                outcome
-            }
-        };
-        if missing.is_some() || outcome == Outcome::Failed {
-            self.state().broken.push(step.name);
+        if let Some(needed) = step.needs.iter().find(|needed| self.has_failed(needed)) {
+            return self.note(Record::not_run(step.name, format!("it needs `{needed}`")));
+        }
+        match step.work {
+            Work::Whole(run) => self.attempt(step.name, || run(self.root)),
+            Work::InParts(list) => match list(self.root).and_then(|parts| self.choose(step, parts)) {
+                Ok(parts) => parts.into_iter().for_each(|part| self.part(part)),
+                Err(error) => self.attempt(step.name, || Err(error)),
+            },
         }
     }
 
-    /// Gives every part a record, so that the table of an interrupted run lacks none. Returns the parts to run, under
-    /// their full names: those that are named, and of a whole step those that have not passed.
-    fn enrol(&self, step: &Step, mut parts: Vec<Part>) -> anyhow::Result<Vec<Part>> {
+    /// The parts that the command line names, or else all, under their full names.
+    fn choose(&self, step: &Step, mut parts: Vec<Part>) -> anyhow::Result<Vec<Part>> {
         ensure!(!parts.is_empty(), "it has no parts");
         for part in &mut parts {
             part.name = format!("{}:{}", step.name, part.name);
-            if self.record(&part.name).is_none() {
-                self.note(step.inputs, Record::not_started(&part.name));
-            }
         }
-        let names = Vec::from_iter(parts.iter().map(|part| part.name.as_str()));
-        for name in self.named.iter().filter(|name| step.part_in(name).is_some()) {
-            let is_known = names.contains(&name.as_str());
-            ensure!(is_known, "no part `{name}`; the parts are: {}", names.join(", "));
+        let named = Vec::from_iter(self.named.iter().filter(|name| step.is_named_by(name)));
+        let known = Vec::from_iter(parts.iter().map(|part| part.name.as_str()));
+        for &name in &named {
+            let is_known = name == step.name || known.contains(&name.as_str());
+            ensure!(is_known, "no part `{name}`; the parts are: {}", known.join(", "));
         }
-        let has_passed = |name| self.record(name).is_some_and(|record| record.has_passed());
-        let is_due = |name| self.named.contains(name) || (self.wants_whole(step) && !has_passed(name.as_str()));
-        let due = Vec::from_iter(parts.iter().map(|part| is_due(&part.name)));
-        let parts = parts.into_iter().zip(due);
-        Ok(parts.filter_map(|(part, is_due)| is_due.then_some(part)).collect())
+        if !named.is_empty() {
+            parts.retain(|part| named.iter().any(|&name| name == step.name || *name == part.name));
+        }
+        Ok(parts)
     }
 
-    /// False if the command line names only some parts of the step.
-    fn wants_whole(&self, step: &Step) -> bool {
-        let mut names = self.named.iter();
-        names.clone().any(|name| name == step.name) || names.all(|name| step.part_in(name).is_none())
+    /// A part that has passed on this commit runs again only if it is named.
+    fn part(&self, part: Part) {
+        if self.passed.has(&part.name) && !self.named.contains(&part.name) {
+            self.records().push(Record::passed_earlier(&part.name));
+        } else {
+            self.attempt(&part.name, part.run);
+        }
     }
 
-    fn attempt(&self, name: &str, inputs: Inputs, work: impl FnOnce() -> anyhow::Result<String>) -> Outcome {
+    fn attempt(&self, name: &str, work: impl FnOnce() -> anyhow::Result<String>) {
         println!("== {name}");
         let started = Instant::now();
         let result = work();
         let record = Record::new(name, result, started.elapsed().as_secs_f32());
-        let outcome = record.outcome;
-        let words = record.outcome_in_words();
-        let seconds = record.seconds;
+        let words = record.outcome.in_words();
         let colon = if record.detail.is_empty() { "" } else { ": " };
-        println!("== {name}: {words} in {seconds:.1} s{colon}{}", record.detail);
-        self.note(inputs, record);
-        outcome
+        println!("== {name}: {words} in {:.1} s{colon}{}", record.seconds, record.detail);
+        self.note(record);
     }
 
-    fn note(&self, inputs: Inputs, record: Record) {
-        let mut state = self.state();
-        if let Ok(history) = &mut state.history
-            && let Err(error) = history.append(inputs, &record)
-        {
-            println!("== outcomes are no longer remembered: {error:#}");
-            state.history = Err(error);
+    fn note(&self, record: Record) {
+        if let Err(error) = self.passed.set(&record.step, record.outcome == Outcome::Passed) {
+            println!("== {}: cannot store its outcome: {error}", record.step);
         }
-        state.put(record);
+        let mut records = self.records();
+        records.retain(|other| other.step != record.step);
+        records.push(record);
     }
 
     /// Ends every process that these steps have left behind. It is unknown which of them did, so all of them fail.
@@ -160,47 +122,34 @@ impl<'a> Run<'a> {
     }
 
     fn blame(&self, steps: &[&Step], command: &str) {
-        for step in steps {
-            if let Some(record) = self.record(step.name)
-                && record.outcome != Outcome::Failed
-            {
+        for record in steps.iter().flat_map(|step| self.rows(step)) {
+            if matches!(record.outcome, Outcome::Passed | Outcome::NotRun) {
                 let error = anyhow!("it, or a step beside it, left a process behind: {command}");
-                self.note(step.inputs, Record::new(&record.step, Err(error), record.seconds));
+                self.note(Record::new(&record.step, Err(error), record.seconds));
             }
         }
     }
 
-    /// The step's rows of the table. One that has listed its parts is shown as those.
+    /// The step's rows of the table: its own, or those of its parts.
     pub fn rows(&self, step: &Step) -> Vec<Record> {
-        let own = self.record(step.name).unwrap_or_else(|| Record::not_started(step.name));
-        let mut rows = self.state().records.clone();
-        let is_wanted = |name: &String| self.wants_whole(step) || self.named.contains(name);
-        rows.retain(|row| step.part_in(&row.step).is_some() && is_wanted(&row.step));
-        if rows.is_empty() || !own.has_passed() {
-            rows.insert(0, own);
-        }
-        rows
-    }
-
-    pub fn has_passed(&self, step: &Step) -> bool {
-        self.rows(step).iter().all(Record::has_passed)
-    }
-
-    /// Fails unless the outcomes of these steps hold for the present tree, and are stored.
-    pub fn ensure_one_tree(&self, steps: &[&Step]) -> anyhow::Result<()> {
-        let inputs = Vec::from_iter(steps.iter().map(|step| step.inputs));
-        match &mut self.state().history {
-            Ok(history) => history.ensure_unchanged(&inputs),
-            Err(error) => Err(anyhow!("{error:#}")),
+        let mut rows = self.records().clone();
+        rows.retain(|row| step.is_named_by(&row.step));
+        if !rows.is_empty() {
+            rows
+        } else if self.passed.has(step.name) {
+            vec![Record::passed_earlier(step.name)]
+        } else {
+            vec![Record::not_run(step.name, "it was not started".to_owned())]
         }
     }
 
-    fn record(&self, name: &str) -> Option<Record> {
-        self.state().records.iter().find(|record| record.step == name).cloned()
+    fn has_failed(&self, name: &str) -> bool {
+        let is_its_failure = |record: &Record| record.step == name && record.outcome == Outcome::Failed;
+        self.records().iter().any(is_its_failure)
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().expect("no holder panics")
+    fn records(&self) -> MutexGuard<'_, Vec<Record>> {
+        self.records.lock().expect("no holder panics")
     }
 }
 
@@ -209,27 +158,16 @@ mod tests {
     use anyhow::bail;
 
     use super::*;
-    use crate::ci::inputs::workspace;
-    use crate::ci::plan::{product_step, step};
-    use crate::ci::tree::repository;
+    use crate::ci::git::repository;
+    use crate::ci::plan::step;
 
     const PASSES: Step = step("passes", &[], |_| Ok(String::new()));
     const FAILS: Step = step("fails", &[], |_| bail!("why"));
     const NEEDS_IT: Step = step("needs it", &["fails"], |_| panic!("it must not run"));
-    const EDITS: Step = step("edits", &[], |root| {
-        std::fs::write(root.join("file"), "")?;
-        Ok(String::new())
-    });
-    const TESTS: Step = step("tests", &[], |_| Ok(String::new()));
-    const SIMULATES: Step = Step {
-        inputs: Inputs::Simulator,
-        ..step("simulates", &[], |_| Ok(String::new()))
-    };
     /// A part passes if `target` has a file of its name.
     const SEARCH: Step = Step {
         name: "search",
         needs: &[],
-        inputs: Inputs::Simulator,
         work: Work::InParts(|root| Ok(vec![part(root, "a"), part(root, "b")])),
     };
 
@@ -241,13 +179,9 @@ mod tests {
         }
     }
 
-    fn new_run<'a>(root: &'a Path, named: &'a [String]) -> Run<'a> {
-        Run::new(root, named, History::open(root))
-    }
-
     fn table(run: &Run, steps: &[Step]) -> Vec<String> {
         let rows = steps.iter().flat_map(|step| run.rows(step));
-        rows.map(|row| format!("{} {}", row.step, row.outcome_in_words()))
+        rows.map(|row| format!("{} {}", row.step, row.outcome.in_words()))
             .collect()
     }
 
@@ -256,139 +190,38 @@ mod tests {
     fn a_failed_step_keeps_only_those_from_running_that_need_it() -> anyhow::Result<()> {
         let folder = repository()?;
         let steps = [FAILS, NEEDS_IT, PASSES];
-        let run = new_run(folder.path(), &[]);
+        let run = Run::new(folder.path(), &[]);
         steps.iter().for_each(|step| run.step(step));
         assert_eq!(
             table(&run, &steps),
             ["fails FAILED", "needs it NOT RUN", "passes passed"]
+        );
+        assert_eq!(
+            table(&Run::new(folder.path(), &[]), &steps),
+            ["fails NOT RUN", "needs it NOT RUN", "passes passed earlier"]
         );
         Ok(())
     }
 
     #[test]
     #[ignore = "needs git: cargo xtask ci tests"]
-    fn an_outcome_holds_for_exactly_its_tree_until_it_is_replaced_or_forgotten() -> anyhow::Result<()> {
+    fn a_step_that_leaves_a_process_behind_fails_and_must_run_again() -> anyhow::Result<()> {
         let folder = repository()?;
-        let root = folder.path();
-        let remembered = || table(&new_run(root, &[]), &[PASSES]);
-        new_run(root, &[]).step(&PASSES);
-        assert_eq!(remembered(), ["passes passed earlier"]);
-        std::fs::write(root.join("file"), "")?;
-        assert_eq!(remembered(), ["passes NOT RUN"]);
-        std::fs::remove_file(root.join("file"))?;
-        assert_eq!(remembered(), ["passes passed earlier"]);
-        new_run(root, &[]).blame(&[&PASSES], "torc serve");
-        assert_eq!(remembered(), ["passes FAILED"]);
-        History::open(root)?.forget()?;
-        assert_eq!(remembered(), ["passes NOT RUN"]);
-        Ok(())
-    }
-
-    #[test]
-    #[ignore = "needs git: cargo xtask ci tests"]
-    fn nothing_is_remembered_once_the_tree_has_changed_even_if_it_changes_back() -> anyhow::Result<()> {
-        let folder = repository()?;
-        let run = new_run(folder.path(), &[]);
-        run.step(&EDITS);
-        std::fs::remove_file(folder.path().join("file"))?;
+        let run = Run::new(folder.path(), &[]);
         run.step(&PASSES);
-        assert!(run.ensure_one_tree(&[&PASSES]).is_err());
-        let next = new_run(folder.path(), &[]);
-        assert_eq!(table(&next, &[EDITS, PASSES]), ["edits NOT RUN", "passes NOT RUN"]);
-        Ok(())
-    }
-
-    /// What a later run remembers of `TESTS` and `SIMULATES`, if they pass and then this file is edited.
-    fn remembered_after_an_edit(file: &str) -> anyhow::Result<Vec<String>> {
-        let folder = workspace()?;
-        let steps = [TESTS, SIMULATES];
-        let run = new_run(folder.path(), &[]);
-        steps.iter().for_each(|step| run.step(step));
-        std::fs::write(folder.path().join(file), "edited")?;
-        Ok(table(&new_run(folder.path(), &[]), &steps))
-    }
-
-    #[test]
-    #[ignore = "needs git: cargo xtask ci tests"]
-    fn an_edit_of_a_doc_or_the_server_forgets_the_tests_and_keeps_a_simulator_step() -> anyhow::Result<()> {
-        for file in ["docs/guide.md", "crates/server/main.rs", "crates/core.md"] {
-            let remembered = remembered_after_an_edit(file)?;
-            assert_eq!(remembered, ["tests NOT RUN", "simulates passed earlier"], "{file}");
-        }
+        run.blame(&[&PASSES], "torc serve");
+        assert_eq!(table(&run, &[PASSES]), ["passes FAILED"]);
+        assert!(!run.passed.has(PASSES.name));
         Ok(())
     }
 
     #[test]
     #[ignore = "needs git: cargo xtask ci tests"]
-    fn an_edit_of_what_the_simulator_depends_on_forgets_both() -> anyhow::Result<()> {
-        for file in [
-            "crates/sim/seeds.txt",
-            "crates/core/raft.rs",
-            "crates/redis/lib.rs",
-            "docs/included.md",
-            "Cargo.lock",
-        ] {
-            let remembered = remembered_after_an_edit(file)?;
-            assert_eq!(remembered, ["tests NOT RUN", "simulates NOT RUN"], "{file}");
-        }
-        Ok(())
-    }
-
-    #[test]
-    #[ignore = "needs git: cargo xtask ci tests"]
-    fn an_edit_during_a_run_concerns_only_the_steps_whose_inputs_it_touches() -> anyhow::Result<()> {
-        for (file, is_kept) in [("docs/guide.md", true), ("crates/core/raft.rs", false)] {
-            let folder = workspace()?;
-            let root = folder.path();
-            let run = new_run(root, &[]);
-            std::fs::write(root.join(file), "")?;
-            run.step(&TESTS);
-            std::fs::remove_file(root.join(file))?;
-            run.step(&SIMULATES);
-            assert!(run.ensure_one_tree(&[&SIMULATES, &TESTS]).is_err());
-            assert_eq!(run.ensure_one_tree(&[&SIMULATES]).is_ok(), is_kept);
-            assert!(!new_run(root, &[]).has_passed(&TESTS));
-            assert_eq!(new_run(root, &[]).has_passed(&SIMULATES), is_kept);
-            History::open(root)?.forget()?;
-            assert!(!new_run(root, &[]).has_passed(&SIMULATES));
-        }
-        Ok(())
-    }
-
-    #[test]
-    #[ignore = "needs git: cargo xtask ci tests"]
-    fn a_product_step_holds_across_an_edit_of_the_simulator_only() -> anyhow::Result<()> {
-        const SERVES: Step = product_step("serves", &[], |_| Ok(String::new()));
-        for (file, is_kept) in [("crates/sim/world.rs", true), ("crates/core/raft.rs", false)] {
-            let folder = workspace()?;
-            let root = folder.path();
-            new_run(root, &[]).step(&SERVES);
-            std::fs::write(root.join(file), "")?;
-            assert_eq!(new_run(root, &[]).has_passed(&SERVES), is_kept);
-        }
-        Ok(())
-    }
-
-    #[test]
-    #[ignore = "needs git: cargo xtask ci tests"]
-    fn a_simulator_step_depends_on_the_whole_tree_if_its_sources_cannot_be_told() -> anyhow::Result<()> {
-        let folder = workspace()?;
-        let root = folder.path();
-        std::fs::write(root.join("crates/sim/main.rs"), "include_str!(concat!(A, B));")?;
-        new_run(root, &[]).step(&SIMULATES);
-        assert!(new_run(root, &[]).has_passed(&SIMULATES));
-        std::fs::write(root.join("docs/guide.md"), "")?;
-        assert!(!new_run(root, &[]).has_passed(&SIMULATES));
-        Ok(())
-    }
-
-    #[test]
-    #[ignore = "needs git: cargo xtask ci tests"]
-    fn a_step_in_parts_has_passed_once_each_part_has() -> anyhow::Result<()> {
+    fn a_step_in_parts_runs_those_that_are_named_or_have_not_passed() -> anyhow::Result<()> {
         let folder = repository()?;
         let root = folder.path();
         let search = |named: &[String]| {
-            let run = new_run(root, named);
+            let run = Run::new(root, named);
             run.step(&SEARCH);
             table(&run, &[SEARCH])
         };
@@ -396,11 +229,11 @@ mod tests {
         std::fs::write(root.join("target/a"), "")?;
         assert_eq!(search(&["search:c".to_owned()]), ["search FAILED"]);
         assert_eq!(search(&["search:a".to_owned()]), ["search:a passed"]);
-        assert!(!new_run(root, &[]).has_passed(&SEARCH));
+        assert!(!Passed::open(root).has(SEARCH.name));
         assert_eq!(search(&[]), ["search:a passed earlier", "search:b FAILED"]);
         std::fs::write(root.join("target/b"), "")?;
         assert_eq!(search(&[]), ["search:a passed earlier", "search:b passed"]);
-        assert!(new_run(root, &[]).has_passed(&SEARCH));
+        assert_eq!(search(&["search:a".to_owned()]), ["search:a passed"]);
         Ok(())
     }
 }

@@ -1,6 +1,4 @@
-//! The long steps that depend on the simulator's sources alone.
-//!
-//! This file is among their inputs, so any edit of it makes them run again, for hours. Other steps belong elsewhere.
+//! The long steps of the simulator: the search of seeds, and the planted bugs.
 
 use std::path::Path;
 use std::time::Duration;
@@ -8,34 +6,20 @@ use std::time::Duration;
 use anyhow::{Context, bail};
 
 use super::aside::STEP_TIME_MAX;
-use super::inputs::Inputs;
+use super::git;
 use super::plan::{Part, Step, Work};
-use super::{test_steps, tree};
 use crate::simulator::{self, Job};
 
 /// A tenth of the seeds. Each commit takes the next tenth.
 pub const SEARCH: Step = Step {
     name: "search",
     needs: &[],
-    inputs: Inputs::Simulator,
-    work: Work::InParts(|root| search(root, Some(tree::commit_count(root).unwrap_or(0) % 10))),
+    work: Work::InParts(|root| search(root, Some(git::commit_count(root).unwrap_or(0) % 10))),
 };
 pub const FULL_SEARCH: Step = Step {
     name: "full-search",
     work: Work::InParts(|root| search(root, None)),
     ..SEARCH
-};
-pub const MUTANTS: Step = Step {
-    name: "mutants",
-    needs: &[],
-    inputs: Inputs::Simulator,
-    work: Work::Whole(mutants),
-};
-pub const RAFT: Step = Step {
-    name: "raft",
-    needs: &[],
-    inputs: Inputs::Simulator,
-    work: Work::Whole(|root| test_steps::run(root, "raft")),
 };
 
 /// Seeds that each planted bug has to be caught within.
@@ -81,7 +65,7 @@ fn parse(line: &str) -> anyhow::Result<SeedKind> {
     })
 }
 
-fn mutants(root: &Path) -> anyhow::Result<String> {
+pub fn mutants(root: &Path) -> anyhow::Result<String> {
     let words = ["--seeds".to_owned(), MUTANT_SEEDS.to_string()];
     simulator::run(root, Job::Mutants, &words, STEP_TIME_MAX)?;
     Ok(format!("each caught within {MUTANT_SEEDS} seeds"))

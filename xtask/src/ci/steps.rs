@@ -6,7 +6,7 @@ use std::process::Command;
 use anyhow::Context;
 
 use super::aside::{STEP_TIME_MAX, cargo_aside, output_file};
-use super::plan::{Round, Step, product_step, step};
+use super::plan::{Round, step};
 use super::programs::Kind;
 use super::test_count::TestCount;
 use super::test_steps::{self, build};
@@ -52,7 +52,7 @@ pub const PLAN: &[Round] = &[
                 step("clippy", &[], clippy),
                 step("shared-builds", &["build"], builds::check_sharing),
                 step("package", &[], package),
-                product_step("migrate-lints", &[], super::migrate::lint),
+                step("migrate-lints", &[], super::migrate::lint),
             ],
             &[step("sweep", &["build"], sweep), step("deny", &[], deny)],
         ],
@@ -63,10 +63,10 @@ pub const PLAN: &[Round] = &[
             step("optimised-tests", FOR_PROCESS_TESTS, |root| {
                 test_steps::run(root, "optimised-tests")
             }),
-            product_step("large-commands", FOR_PROCESS_TESTS, |root| {
+            step("large-commands", FOR_PROCESS_TESTS, |root| {
                 test_steps::run(root, "large-commands")
             }),
-            product_step("console", FOR_PROCESS_TESTS, test_steps::console),
+            step("console", FOR_PROCESS_TESTS, test_steps::console),
         ]],
         is_long: true,
     },
@@ -76,9 +76,9 @@ pub const PLAN: &[Round] = &[
                 test_steps::run(root, "slow-tests")
             })],
             &[
-                product_step("migrate", &["build", "clients"], super::migrate::test),
+                step("migrate", &["build", "clients"], super::migrate::test),
                 step("docs", &[], docs),
-                product_step("macos", &[], super::macos::check),
+                step("macos", &[], super::macos::check),
             ],
         ],
         is_long: true,
@@ -86,88 +86,75 @@ pub const PLAN: &[Round] = &[
     Round {
         lanes: &[
             &[
-                product_step("frameworks", &[], frameworks),
-                product_step("prometheus", FOR_PROCESS_TESTS, test_steps::prometheus),
-                product_step("s3", FOR_PROCESS_TESTS, test_steps::s3),
-                product_step("dynamodb-clients", &[], |root| dynamodb::step(root, "clients")),
-                product_step("split-tables", &[], |root| dynamodb::step(root, "clients --groups 8")),
-                product_step("dynamodb-moto", &[], |root| dynamodb::step(root, "moto")),
-                product_step("dynamodb-differential", &[], |root| {
+                step("frameworks", &[], frameworks),
+                step("prometheus", FOR_PROCESS_TESTS, test_steps::prometheus),
+                step("s3", FOR_PROCESS_TESTS, test_steps::s3),
+                step("dynamodb-clients", &[], |root| dynamodb::step(root, "clients")),
+                step("split-tables", &[], |root| dynamodb::step(root, "clients --groups 8")),
+                step("dynamodb-moto", &[], |root| dynamodb::step(root, "moto")),
+                step("dynamodb-differential", &[], |root| {
                     dynamodb::step(root, "differential")
                 }),
-                product_step("etcd-storage", &[], |root| etcd::step(root, "storage")),
-                product_step("etcd-differential", &[], |root| etcd::step(root, "differential")),
-                product_step("etcd-etcdctl", &[], |root| etcd::step(root, "etcdctl")),
-                product_step("etcd-patroni", &[], |root| etcd::step(root, "patroni")),
-                product_step("etcd-kubernetes", &[], |root| etcd::step(root, "kubernetes")),
-                product_step("etcd-secrets", &[], |root| etcd::step(root, "secrets")),
-                product_step("etcd-moves", &[], |root| etcd::step(root, "moves")),
-                product_step("etcd-clients", &[], |root| etcd::step(root, "clients")),
-                product_step("etcd-robustness", &[], |root| etcd::step(root, "robustness")),
-                product_step("dist", &[], crate::dist::step),
-                product_step("failing-calls", FOR_PROCESS_TESTS, |root| {
+                step("etcd-storage", &[], |root| etcd::step(root, "storage")),
+                step("etcd-differential", &[], |root| etcd::step(root, "differential")),
+                step("etcd-etcdctl", &[], |root| etcd::step(root, "etcdctl")),
+                step("etcd-patroni", &[], |root| etcd::step(root, "patroni")),
+                step("etcd-kubernetes", &[], |root| etcd::step(root, "kubernetes")),
+                step("etcd-secrets", &[], |root| etcd::step(root, "secrets")),
+                step("etcd-moves", &[], |root| etcd::step(root, "moves")),
+                step("etcd-clients", &[], |root| etcd::step(root, "clients")),
+                step("etcd-robustness", &[], |root| etcd::step(root, "robustness")),
+                step("dist", &[], crate::dist::step),
+                step("failing-calls", FOR_PROCESS_TESTS, |root| {
                     test_steps::run(root, "failing-calls")
                 }),
-                product_step("judge", &[], judge),
-                product_step("redis-suite", &[], redis_suite),
+                step("judge", &[], judge),
+                step("redis-suite", &[], redis_suite),
             ],
             // The other lane mostly waits.
             &[
                 simulation::SEARCH,
                 simulation::FULL_SEARCH,
-                simulation::MUTANTS,
-                simulation::RAFT,
-                product_step("collection-costs", &["build"], |root| {
+                step("mutants", &[], simulation::mutants),
+                step("raft", &[], |root| test_steps::run(root, "raft")),
+                step("collection-costs", &["build"], |root| {
                     test_steps::run(root, "collection-costs")
                 }),
-                product_step("backfill-mutants", &[], backfill_mutants),
+                step("backfill-mutants", &[], backfill_mutants),
             ],
         ],
         is_long: true,
     },
     // Valgrind runs one thread of a server at a time, so beside a busy lane one of low priority would stall the rest.
     Round {
-        lanes: &[&[product_step("counts", &[], crate::bench::counts_step)]],
+        lanes: &[&[step("counts", &[], crate::bench::counts_step)]],
         is_long: true,
     },
     // No request may fail, and one does if its replica is starved for 300 ms.
     Round {
-        lanes: &[&[product_step("long-cut", &["build"], |root| {
-            test_steps::run(root, "long-cut")
-        })]],
+        lanes: &[&[step("long-cut", &["build"], |root| test_steps::run(root, "long-cut"))]],
         is_long: true,
     },
     // Flushes and compactions yield to other threads, and the cuts wait for them.
     Round {
-        lanes: &[&[product_step("power-cuts", &[], crate::power_cuts::step)]],
+        lanes: &[&[step("power-cuts", &[], crate::power_cuts::step)]],
         is_long: true,
     },
     // Each of these ends every process that is left after it, so nothing can run beside them.
     Round {
         lanes: &[&[
-            product_step("old-manual", &[], |root| {
+            step("old-manual", &[], |root| {
                 crate::old_manual::run(root, &Default::default())
             }),
-            product_step("upgrade", &[], upgrade),
-            product_step("chaos", &[], |root| chaos(root, "")),
-            product_step("sites-chaos", &[], |root| chaos(root, "--sites ")),
-            product_step("secured-chaos", &[], |root| chaos(root, "--secured --machines ")),
-            product_step("hosts", &[], crate::hosts::step),
-            product_step("machines", &[], crate::hosts::machines_step),
+            step("upgrade", &[], upgrade),
+            step("chaos", &[], |root| chaos(root, "")),
+            step("sites-chaos", &[], |root| chaos(root, "--sites ")),
+            step("secured-chaos", &[], |root| chaos(root, "--secured --machines ")),
+            step("hosts", &[], crate::hosts::step),
+            step("machines", &[], crate::hosts::machines_step),
         ]],
         is_long: true,
     },
-];
-
-/// The tests without nodes have the processors to themselves, so that their answer comes soon.
-pub const AFTER_AN_EDIT: &[Step] = &[
-    step("build", &[], build),
-    step("other tests", &["build"], |root| {
-        test_steps::changed(root, Kind::OtherTests)
-    }),
-    step("process tests", &["other tests"], |root| {
-        test_steps::changed(root, Kind::ProcessTests)
-    }),
 ];
 
 fn fmt(root: &Path) -> anyhow::Result<String> {

@@ -12,7 +12,7 @@ pub fn format(rows: &[Record]) -> String {
     let mut text = format!("{:width$}  {:14}  seconds\n", "step", "outcome");
     for row in rows {
         let step = &row.step;
-        let outcome = row.outcome_in_words();
+        let outcome = row.outcome.in_words();
         let seconds = row.seconds;
         let mut details = row.detail.lines();
         let first = details.next().unwrap_or_default();
@@ -35,7 +35,8 @@ pub fn verdict(rows: &[Record], must_all_run: bool) -> anyhow::Result<String> {
     };
     let failed = with(Outcome::Failed);
     let not_run = with(Outcome::NotRun);
-    let mut summary = format!("ci: {} of {} steps passed", with(Outcome::Passed).len(), rows.len());
+    let passed = rows.len() - failed.len() - not_run.len();
+    let mut summary = format!("ci: {passed} of {} steps passed", rows.len());
     for (how, names) in [("failed", &failed), ("not run", &not_run)] {
         if !names.is_empty() {
             let _ = write!(summary, "; {} {how}: {}", names.len(), names.join(", "));

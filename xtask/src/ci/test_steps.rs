@@ -8,8 +8,7 @@ use anyhow::ensure;
 
 use super::aside::STEP_TIME_MAX;
 use super::builds;
-use super::programs::{Kind, Program};
-use super::testing::stamps::Stamp;
+use super::programs::Program;
 use super::testing::{self, Limits, Test};
 use crate::packages;
 
@@ -114,32 +113,9 @@ pub fn run(root: &Path, step: &str) -> anyhow::Result<String> {
 
 /// The step `quick-tests`: what plain `cargo test` runs.
 pub fn quick(root: &Path) -> anyhow::Result<String> {
-    quick_of(root, |_, _| true)
-}
-
-/// The quick tests in those programs of a kind that have changed since they passed.
-pub fn changed(root: &Path, kind: Kind) -> anyhow::Result<String> {
-    quick_of(root, |program, stamp| program.kind == kind && !stamp.holds())
-}
-
-fn quick_of(root: &Path, is_chosen: impl Fn(&Program, &Stamp) -> bool) -> anyhow::Result<String> {
-    let programs = builds::unoptimised(root)?;
-    let mut chosen = Vec::new();
-    for program in programs.iter().filter(|program| program.has_tests()) {
-        let stamp = Stamp::of(program, programs)?;
-        if is_chosen(program, &stamp) {
-            // An interrupted run must not leave an older stamp.
-            stamp.write(false)?;
-            chosen.push((program, stamp));
-        }
-    }
-    let mut tests = testing::list(chosen.iter().map(|(program, _)| *program))?;
+    let mut tests = testing::list(builds::unoptimised(root)?)?;
     tests.retain(|test| test.why_ignored.is_none());
-    let report = testing::run(root, "quick-tests", &tests, ORDINARY)?;
-    for (program, stamp) in chosen {
-        stamp.write(report.has_passed(program))?;
-    }
-    report.conclude()
+    testing::run(root, "quick-tests", &tests, ORDINARY)?.conclude()
 }
 
 pub fn prometheus(root: &Path) -> anyhow::Result<String> {
@@ -161,6 +137,7 @@ pub fn console(root: &Path) -> anyhow::Result<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::ci::programs::Kind;
 
     #[test]
     fn an_ignored_test_must_name_a_step_that_runs_tests() {

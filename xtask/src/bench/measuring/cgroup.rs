@@ -3,7 +3,6 @@
 use std::fs::File;
 use std::io::Write;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use anyhow::Context;
 
@@ -33,14 +32,6 @@ impl Cgroup {
     pub fn add(&self, pid: u32) -> anyhow::Result<()> {
         let moved = self.set("cgroup.procs", pid.into());
         moved.with_context(|| format!("cannot move a server into {}", self.0.display()))
-    }
-
-    /// A command whose process enters the cgroup before the program begins.
-    pub fn command(&self, program: &Path) -> Command {
-        let mut command = Command::new("sh");
-        command.args(["-c", r#"echo $$ > "$0" && exec "$@""#]);
-        command.arg(self.0.join("cgroup.procs")).arg(program);
-        command
     }
 
     fn set(&self, name: &str, value: u64) -> std::io::Result<()> {

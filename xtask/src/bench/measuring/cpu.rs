@@ -5,6 +5,8 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
 
+use crate::children;
+
 /// The sampling interval. A server is at rest once it uses the CPU for less than a tenth of it.
 const POLL_EVERY: Duration = Duration::from_millis(30);
 /// The longest wait for rest: the compactions after a load of gigabytes take this long.
@@ -20,7 +22,6 @@ pub struct Reading {
 }
 
 struct Thread {
-    is_main: bool,
     name: String,
     ran_ns: u64,
 }
@@ -33,10 +34,6 @@ pub struct Spent {
     pub all_us: f64,
     /// The threads that still live, exact to a microsecond.
     pub threads_us: f64,
-    /// The first thread: Torc's core, or the one on which Valkey runs commands.
-    pub main_us: f64,
-    /// Torc's WAL writer.
-    pub writer_us: f64,
     /// Torc's flushes and compactions.
     pub upkeep_us: f64,
 }
@@ -54,14 +51,13 @@ impl Reading {
                 };
                 let id = task.file_name().to_string_lossy().parse()?;
                 let thread = Thread {
-                    is_main: id == *pid,
                     name: name.trim().to_owned(),
                     ran_ns: times.split(' ').next().unwrap_or_default().parse()?,
                 };
                 reading.threads.insert(id, thread);
                 reading.has_children |= read("children").is_ok_and(|children| !children.is_empty());
             }
-            reading.ticks_us += ticks_us(*pid)?.iter().sum::<f64>();
+            reading.ticks_us += children::cpu_time_with_children(*pid).as_micros() as f64;
         }
         ensure!(!reading.threads.is_empty(), "this kernel has no /proc/PID/schedstat");
         Ok(reading)
@@ -91,11 +87,7 @@ impl Reading {
             let before_ns = earlier.threads.get(id).map_or(0, |thread| thread.ran_ns);
             let us = thread.ran_ns.saturating_sub(before_ns) as f64 / 1e3;
             spent.threads_us += us;
-            if thread.is_main {
-                spent.main_us += us;
-            } else if thread.name == "torc-writer" {
-                spent.writer_us += us;
-            } else if ["torc-flusher", "torc-merger", "torc-cleaner"].contains(&thread.name.as_str()) {
+            if ["torc-flusher", "torc-merger", "torc-cleaner"].contains(&thread.name.as_str()) {
                 spent.upkeep_us += us;
             }
         }
@@ -104,32 +96,15 @@ impl Reading {
     }
 }
 
-/// The time of this task's children that have ended, such as load generators.
-pub fn of_ended_children_us() -> anyhow::Result<f64> {
-    let [_, children] = ticks_us(std::process::id())?;
-    Ok(children)
-}
-
-/// The time of a process, and that of its ended children.
-fn ticks_us(pid: u32) -> anyhow::Result<[f64; 2]> {
-    let stat = std::fs::read_to_string(format!("/proc/{pid}/stat"))?;
-    let (_, fields) = stat.rsplit_once(") ").context("a process has a name")?;
-    let ticks = fields.split(' ').skip(11).take(4).map(str::parse);
-    let ticks: Vec<f64> = ticks.collect::<Result<_, _>>()?;
-    let tick_us = 1e6 / rustix::param::clock_ticks_per_second() as f64;
-    Ok([ticks[0] + ticks[1], ticks[2] + ticks[3]].map(|ticks| ticks * tick_us))
-}
-
 #[cfg(test)]
 mod tests {
     use super::{Reading, Thread};
 
     fn reading(threads: &[(u32, &str, u64)], ticks_us: f64) -> Reading {
         let thread = |&(id, name, us): &(u32, &str, u64)| {
-            let is_main = id == 1;
             let name = name.to_owned();
             let ran_ns = us * 1_000;
-            (id, Thread { is_main, name, ran_ns })
+            (id, Thread { name, ran_ns })
         };
         Reading {
             threads: threads.iter().map(thread).collect(),
@@ -140,10 +115,10 @@ mod tests {
 
     #[test]
     fn a_thread_that_begins_or_ends_between_two_readings_counts() {
-        let before = reading(&[(1, "torc", 10), (2, "torc-writer", 5), (3, "ends", 7)], 22.0);
-        let after = reading(&[(1, "torc", 40), (2, "torc-writer", 9), (4, "begins", 6)], 100.0);
+        let before = reading(&[(1, "torc", 10), (2, "torc-flusher", 5), (3, "ends", 7)], 22.0);
+        let after = reading(&[(1, "torc", 40), (2, "torc-flusher", 9), (4, "begins", 6)], 100.0);
         let spent = after.since(&before);
-        assert_eq!([spent.main_us, spent.writer_us], [30.0, 4.0]);
+        assert_eq!(spent.upkeep_us, 4.0);
         assert_eq!([spent.threads_us, spent.all_us], [40.0, 78.0]);
     }
 }

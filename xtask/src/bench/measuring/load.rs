@@ -1,41 +1,27 @@
 //! One run of the load generator, `torc bench`, as a process of its own; its JSON is read back.
 
-use std::path::PathBuf;
-use std::process::{Command, Stdio};
+use std::path::{Path, PathBuf};
+use std::process::Command;
 
-use anyhow::{Context, bail, ensure};
-use serde::{Deserialize, Serialize};
+use anyhow::{Context, ensure};
+use serde::Deserialize;
 
 use super::run::Answered;
+use crate::children;
 use crate::server::Server;
 
-/// How the generator is run.
-#[derive(Debug, Clone)]
 pub struct Generator {
     /// The `torc` binary; the same for both sides.
     pub program: PathBuf,
-    /// Measured seconds of one run.
-    pub seconds: f64,
-    /// Keys.
     pub keys: u64,
-    /// Bytes of a value.
     pub value_bytes: u64,
-    /// Where the servers' data is, for the disk's rate.
-    pub directory: PathBuf,
 }
 
-/// The disk as the generator saw it.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Deserialize)]
 pub struct Disk {
-    pub directory: PathBuf,
-    /// Its file system.
     pub file_system: String,
     /// Appends with fdatasync of one thread in a second.
     pub fdatasync_per_second: f64,
-    /// The median time of an append with its fdatasync.
-    pub fdatasync_p50_us: f64,
-    /// The 99th percentile of that time.
-    pub fdatasync_p99_us: f64,
 }
 
 #[derive(Deserialize)]
@@ -51,118 +37,62 @@ struct Phase {
     operations_per_second: f64,
     failed: u64,
     missing: u64,
-    latency: Latencies,
     errors: Vec<serde_json::Value>,
 }
 
-#[derive(Deserialize)]
-struct Latencies {
-    all: Option<Latency>,
-}
-
-#[derive(Deserialize)]
-struct Latency {
-    p50_us: f64,
-    p99_us: f64,
-}
-
 impl Generator {
-    /// Writes every key once; gives back the disk's rate, measured before.
-    pub fn fill(&self, server: &Server) -> anyhow::Result<Disk> {
-        let report = self.generate(
-            &server.addresses,
-            self.keys,
-            &["--load-only", "--fsync-dir", &self.directory.display().to_string()],
-        )?;
-        let load = report.load.context("the generator reports the fill")?;
-        if load.operations != self.keys {
-            bail!(
-                "only {} of {} keys were written: {:?}",
-                load.operations,
-                self.keys,
-                load.errors
-            );
-        }
+    /// Measures the disk of a folder, and then writes every key once.
+    pub fn measure_disk(&self, server: &Server, folder: &Path) -> anyhow::Result<Disk> {
+        let words = ["--load-only", "--fsync-dir", &folder.display().to_string()];
+        let report = self.generate(&server.addresses, &words)?;
         report.disk.context("the generator reports the disk")
     }
 
-    /// Writes as many keys of another name once, at some of the nodes.
-    pub fn write_beside(&self, addresses: &[String], prefix: &str, keys: u64) -> anyhow::Result<()> {
-        let report = self.generate(
-            addresses,
-            keys,
-            &["--load-only", "--pipeline", "16", "--key-prefix", prefix],
-        )?;
-        let load = report.load.context("the generator reports the writes")?;
-        if load.operations != keys {
-            bail!(
-                "only {} of {keys} keys were written: {:?}",
-                load.operations,
-                load.errors
-            );
-        }
+    /// Writes every key once, at these nodes.
+    pub fn write(&self, addresses: &[String], prefix: &str) -> anyhow::Result<()> {
+        let report = self.generate(addresses, &["--load-only", "--pipeline", "16", "--key-prefix", prefix])?;
+        let Phase { operations, errors, .. } = report.load.context("the generator reports the writes")?;
+        let keys = self.keys;
+        ensure!(
+            operations == keys,
+            "only {operations} of {keys} keys were written: {errors:?}"
+        );
         Ok(())
     }
 
-    /// One run of a mix, on 50 connections, on the keys that `Workload::Set` writes.
-    pub fn run_mix(
+    /// Reads the keys that `Workload::Set` writes, at random and on 50 connections. Latencies are not taken.
+    pub fn read(
         &self,
         server: &Server,
         database: u8,
-        mix: &str,
         pipeline: u64,
+        seconds: f64,
         seed: u64,
     ) -> anyhow::Result<Answered> {
-        // A server that stalls its writers is slow, not broken.
-        let mut arguments = format!(
-            "--mix {mix} --connections 50 --pipeline {pipeline} --seed {seed} --duration {} --warm-up 0 \
-             --key-prefix key: --timeout-ms 60000",
-            self.seconds
+        // A server that stalls is slow, not broken.
+        let mut words = format!(
+            "--mix get --connections 50 --pipeline {pipeline} --seed {seed} --duration {seconds} --warm-up 0 \
+             --key-prefix key: --timeout-ms 60000"
         );
         if database != 0 {
-            arguments += &format!(" --database {database}");
+            words += &format!(" --database {database}");
         }
-        let arguments = Vec::from_iter(arguments.split(' '));
-        let report = self.generate(&server.addresses, self.keys, &arguments)?;
+        let report = self.generate(&server.addresses, &Vec::from_iter(words.split(' ')))?;
         let run = report.run.context("the generator reports the run")?;
-        ensure!(run.missing == 0, "{mix}: {} keys missing", run.missing);
-        ensure!(
-            run.failed == 0,
-            "{mix}: {} operations failed: {:?}",
-            run.failed,
-            run.errors
-        );
-        let latency = run.latency.all.with_context(|| format!("{mix}: nothing was done"))?;
+        ensure!(run.missing == 0, "{} keys are missing", run.missing);
+        ensure!(run.failed == 0, "{} reads failed: {:?}", run.failed, run.errors);
         Ok(Answered {
             operations: run.operations,
             operations_per_second: run.operations_per_second,
-            p50_us: latency.p50_us,
-            p99_us: latency.p99_us,
+            ..Answered::default()
         })
     }
 
-    fn generate(&self, addresses: &[String], keys: u64, arguments: &[&str]) -> anyhow::Result<Report> {
-        let output = Command::new(&self.program)
-            .args([
-                "bench",
-                "--json",
-                "--value-size",
-                &self.value_bytes.to_string(),
-                "--keys",
-                &keys.to_string(),
-            ])
-            .args(["--resp", &addresses.join(",")])
-            .args(arguments)
-            .stdin(Stdio::null())
-            .output()
-            .context("cannot start torc bench")?;
-        if !output.status.success() {
-            bail!(
-                "torc bench failed ({}): {}",
-                output.status,
-                String::from_utf8_lossy(&output.stderr).trim()
-            );
-        }
-        serde_json::from_slice(&output.stdout).context("the output of torc bench")
+    fn generate(&self, addresses: &[String], words: &[&str]) -> anyhow::Result<Report> {
+        let mut command = Command::new(&self.program);
+        command.args(["bench", "--json", "--resp", &addresses.join(",")]);
+        command.args(["--value-size", &self.value_bytes.to_string()]);
+        command.args(["--keys", &self.keys.to_string()]).args(words);
+        serde_json::from_str(&children::said(&mut command)?).context("the output of torc bench")
     }
 }

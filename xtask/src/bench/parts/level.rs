@@ -1,18 +1,16 @@
 //! Whether disk and memory level off while clients write short-lived keys, at a quarter of the highest rate at which
 //! three nodes take the same commands.
 
-use std::fmt::Write as _;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 use anyhow::anyhow;
-use serde::Serialize;
 use serde_json::json;
 use torc_testkit::client::Client;
 
+use crate::base::draw::Draw;
 use crate::bench::context::Bench;
 use crate::bench::measuring::connection::Connection;
-use crate::bench::measuring::load::Disk;
 use crate::bench::measuring::numbers::grouped;
 use crate::bench::options::Life;
 use crate::children;
@@ -79,52 +77,43 @@ impl Life {
     }
 }
 
-#[derive(Debug, Serialize)]
-pub struct Level {
-    runs: Vec<Run>,
-}
-
-#[derive(Debug, Serialize)]
 struct Run {
     life: Life,
-    rising_seconds: f64,
-    highest_keys_per_second: f64,
     asked_keys_per_second: f64,
     keys_per_second: f64,
     samples: Vec<Sample>,
 }
 
 /// Sums over the nodes.
-#[derive(Debug, Clone, Copy, Serialize)]
 struct Sample {
     second: f64,
     disk_bytes: f64,
     memory_bytes: f64,
 }
 
-pub fn measure(bench: &Bench, disks: &mut Vec<Disk>, result: &mut Option<Level>) -> anyhow::Result<()> {
-    disks.push(bench.disk()?);
-    let level = result.insert(Level { runs: Vec::new() });
+pub fn measure(bench: &Bench) -> anyhow::Result<()> {
+    println!(
+        "\n## Short-lived keys, three nodes\n\nDisk and memory are sums over the nodes: their peaks in the first and \
+         the second half of the time after their rise.\n\n\
+         | keys | asked for, keys/s | written, keys/s | disk, MB | memory, MB | verdict |\n|---|--:|--:|--:|--:|---|"
+    );
     for &life in &bench.options.lives {
         let highest = write_beside(&life.start(bench)?, life, f64::INFINITY, || {
             std::thread::sleep(PROBE_TIME)
         })?;
-        let options = &bench.options;
-        let rising_seconds = (options.rise_minutes).map_or(life.rising_time().as_secs_f64(), |minutes| 60.0 * minutes);
-        let length = Duration::from_secs_f64(rising_seconds + 60.0 * options.level_minutes);
-        let asked = options.rate.map_or(SHARE * highest, |rate| rate as f64);
-        println!("{life:?}: {asked:.0} keys a second for {length:?}");
+        let length = life.rising_time() + Duration::from_secs_f64(60.0 * bench.options.level_minutes);
+        let asked = SHARE * highest;
+        eprintln!("{life:?}: {asked:.0} keys a second for {length:?}");
         let server = life.start(bench)?;
         let mut samples = Vec::new();
         let keys_per_second = write_beside(&server, life, asked, || samples = sample(&server, length))?;
-        level.runs.push(Run {
+        let run = Run {
             life,
-            rising_seconds,
-            highest_keys_per_second: highest,
             asked_keys_per_second: asked,
             keys_per_second,
             samples,
-        });
+        };
+        run.print();
     }
     Ok(())
 }
@@ -150,14 +139,8 @@ fn sample(server: &Server, length: Duration) -> Vec<Sample> {
             memory_bytes: server.pids.iter().map(memory_of).sum(),
         };
         if samples.len().is_multiple_of(12) {
-            let Sample {
-                second, memory_bytes, ..
-            } = sample;
-            println!(
-                "{second:.0} s: {:.0} MB on disk, {:.0} MB of memory",
-                disk_bytes / 1e6,
-                memory_bytes / 1e6
-            );
+            let [disk, memory] = [disk_bytes, sample.memory_bytes].map(|bytes| bytes / 1e6);
+            eprintln!("{:.0} s: {disk:.0} MB on disk, {memory:.0} MB of memory", sample.second);
         }
         samples.push(sample);
     }
@@ -224,18 +207,16 @@ impl Writers {
 }
 
 /// A value of 100 bytes that the tables can't compress much.
-fn noise(mut state: u64) -> String {
-    let letter = || {
-        state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-        char::from(b'0' + (state >> 58) as u8)
-    };
-    std::iter::repeat_with(letter).take(100).collect()
+fn noise(key: u64) -> String {
+    let mut draw = Draw::new(key, 0);
+    (0..100).map(|_| char::from(b'0' + draw.below(64) as u8)).collect()
 }
 
 impl Run {
     /// The peaks of a curve in the two halves of the time after its rise.
     fn peaks(&self, curve: fn(&Sample) -> f64) -> [f64; 2] {
-        let risen = (self.samples).partition_point(|sample| sample.second < self.rising_seconds);
+        let rising_seconds = self.life.rising_time().as_secs_f64();
+        let risen = self.samples.partition_point(|sample| sample.second < rising_seconds);
         let judged = &self.samples[risen..];
         let halves: [&[Sample]; 2] = judged.split_at(judged.len() / 2).into();
         halves.map(|half| half.iter().map(curve).fold(0.0, f64::max))
@@ -253,31 +234,18 @@ impl Run {
             "level"
         }
     }
-}
 
-impl Level {
-    pub fn append(&self, text: &mut String) {
-        text.push_str(
-            "\n## Short-lived keys, three nodes\n\nDisk and memory are sums over the nodes: their peaks in the first \
-             and the second half of the time after their rise.\n\n\
-             | keys | highest rate, keys/s | written, keys/s | minutes of rise, in all | disk, MB | memory, MB | |\n\
-             |---|--:|--:|--:|--:|--:|---|\n",
+    fn print(&self) {
+        let megabytes = |curve| self.peaks(curve).map(|bytes| grouped(bytes / 1e6)).join("; ");
+        println!(
+            "| {:?} | {} | {} | {} | {} | **{}** |",
+            self.life,
+            grouped(self.asked_keys_per_second),
+            grouped(self.keys_per_second),
+            megabytes(|sample| sample.disk_bytes),
+            megabytes(|sample| sample.memory_bytes),
+            self.verdict()
         );
-        for run in &self.runs {
-            let megabytes = |curve| run.peaks(curve).map(|bytes| grouped(bytes / 1e6)).join("; ");
-            let _ = writeln!(
-                text,
-                "| {:?} | {} | {} | {:.0}; {:.0} | {} | {} | **{}** |",
-                run.life,
-                grouped(run.highest_keys_per_second),
-                grouped(run.keys_per_second),
-                run.rising_seconds / 60.0,
-                run.samples.last().map_or(0.0, |last| last.second / 60.0),
-                megabytes(|sample| sample.disk_bytes),
-                megabytes(|sample| sample.memory_bytes),
-                run.verdict()
-            );
-        }
     }
 }
 
@@ -293,8 +261,6 @@ mod tests {
         });
         let run = Run {
             life: Life::Strings,
-            rising_seconds: 420.0,
-            highest_keys_per_second: 400.0,
             asked_keys_per_second: 100.0,
             keys_per_second,
             samples: samples.collect(),

@@ -1,27 +1,25 @@
 //! What `INCR` and `SADD` cost in a merging bucket, against `HSET` in an `lww` bucket. All three read a key and then
 //! write it. Each has servers of its own, and their runs alternate.
 
-use std::fmt::Write as _;
 use std::time::Duration;
 
-use serde::Serialize;
 use serde_json::json;
 
 use crate::base::retry::retry_for;
 use crate::bench::context::{Bench, KEYS};
 use crate::bench::entrants::Entrant;
 use crate::bench::measuring::cpu::Reading;
-use crate::bench::measuring::load::Disk;
 use crate::bench::measuring::numbers::grouped;
-use crate::bench::measuring::run::{Pace, Runs};
+use crate::bench::measuring::run::Pace;
+use crate::bench::standing;
 use crate::bench::valkey_benchmark::{CONNECTIONS, ValkeyBenchmark};
 use crate::server::{Durability, Kind, Server};
 
 const PACE: Pace = Pace {
-    rounds: 5,
+    rounds: 3,
     seconds: 1.0,
 };
-/// Each command, with the `conflict` of its bucket. Ratios are over the first.
+/// Each command, with the `conflict` of its bucket.
 const COMMANDS: [(&str, &str); 3] = [("HSET", "lww"), ("INCR", "merge"), ("SADD", "merge")];
 /// What follows each command. A field's value has one byte, so that `HSET` has no more to copy than the others.
 const SHAPES: [(&str, [&str; 3]); 2] = [
@@ -41,29 +39,17 @@ const SHAPES: [(&str, [&str; 3]); 2] = [
 const FILL_PIPELINE: u64 = 16;
 const BUCKET_TIME_MAX: Duration = Duration::from_secs(30);
 
-#[derive(Debug, Serialize)]
-pub struct Merging {
-    pace: Pace,
-    keys: u64,
-    rows: Vec<Row>,
-}
-
-#[derive(Debug, Serialize)]
-struct Row {
-    nodes: usize,
-    keys: &'static str,
-    pipeline: u64,
-    /// In the order of [`COMMANDS`].
-    runs: Vec<Runs>,
-}
-
-pub fn measure(bench: &Bench, disks: &mut Vec<Disk>, result: &mut Option<Merging>) -> anyhow::Result<()> {
+pub fn measure(bench: &Bench) -> anyhow::Result<()> {
     let pace = bench.options.pace(PACE);
     let keys = bench.options.scaled(KEYS);
     let generator = ValkeyBenchmark::install(bench, keys)?;
-    disks.push(bench.disk()?);
-    let rows = Vec::new();
-    let merging = result.insert(Merging { pace, keys, rows });
+    println!(
+        "\n## Counters and sets that merge\n\n`valkey-benchmark`, {CONNECTIONS} connections to one node, {} keys or \
+         elements. Writes are synced. {pace} A cell has operations a second, their spread between runs, and the CPU \
+         time of all nodes for one.\n\n| nodes | keys | pipeline | `HSET` | `INCR` | `SADD` |\n\
+         |--:|---|--:|--:|--:|--:|",
+        grouped(keys as f64),
+    );
     for kind in [Kind::Torc, Kind::TorcDev] {
         for (shape, arguments) in SHAPES {
             let mut entrants = Vec::new();
@@ -78,14 +64,10 @@ pub fn measure(bench: &Bench, disks: &mut Vec<Disk>, result: &mut Option<Merging
                 commands.push(command);
             }
             for &pipeline in &bench.options.pipelines {
-                let row = Row {
-                    nodes: entrants[0].server.pids.len(),
-                    keys: shape,
-                    pipeline,
-                    runs: generator.compare(&entrants, &commands, pipeline, pace)?,
-                };
-                println!("{}", row.markdown());
-                merging.rows.push(row);
+                let runs = generator.compare(&entrants, &commands, pipeline, pace)?;
+                let cells = Vec::from_iter(runs.iter().map(standing::cell));
+                let nodes = entrants[0].server.pids.len();
+                println!("| {nodes} | {shape} | {pipeline} | {} |", cells.join(" | "));
             }
         }
     }
@@ -103,37 +85,4 @@ fn start(bench: &Bench, kind: Kind, name: &str, conflict: &str) -> anyhow::Resul
     };
     retry_for(BUCKET_TIME_MAX, || entrant.connect()?.ask(&["EXISTS", "key"]))?;
     Ok(entrant)
-}
-
-impl Merging {
-    pub fn append(&self, text: &mut String) {
-        let _ = writeln!(
-            text,
-            "\n## Counters and sets that merge\n\n`valkey-benchmark`, {CONNECTIONS} connections to one node, {} keys \
-             or elements. Writes are synced. {} Cells give operations a second, the mean CPU time of all nodes for \
-             one, and that time over `HSET`'s in an `lww` bucket.\n\n\
-             | nodes | keys | pipeline | `HSET` | `INCR` | `SADD` | spread of the rates, % |\n|--:|---|{}",
-            grouped(self.keys as f64),
-            self.pace.sentence(),
-            "--:|".repeat(5)
-        );
-        for row in &self.rows {
-            let _ = writeln!(text, "{}", row.markdown());
-        }
-    }
-}
-
-impl Row {
-    fn markdown(&self) -> String {
-        let mut line = format!("| {} | {} | {} |", self.nodes, self.keys, self.pipeline);
-        for (at, runs) in self.runs.iter().enumerate() {
-            let _ = write!(line, " {}; {:.1} µs", grouped(runs.rate()), runs.median.cpu_us);
-            if at > 0 {
-                let _ = write!(line, "; **{:.2}**", runs.median.cpu_us / self.runs[0].median.cpu_us);
-            }
-            line.push_str(" |");
-        }
-        let spreads = Vec::from_iter(self.runs.iter().map(|runs| format!("{:.0}", runs.spread * 100.0)));
-        format!("{line} {} |", spreads.join(", "))
-    }
 }

@@ -3,11 +3,9 @@
 pub mod counts;
 pub mod etcd;
 pub mod level;
+pub mod memory;
 pub mod merging;
 pub mod overwrites;
-pub mod security;
 pub mod shapes;
 pub mod single;
-pub mod size;
 pub mod upkeep;
-pub mod ycsb;

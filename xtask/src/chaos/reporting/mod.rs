@@ -1,7 +1,4 @@
 //! What is recorded during a run, and the report that is made of it.
 
 pub mod mark;
-pub mod plot;
 pub mod report;
-pub mod sample;
-mod svg;

@@ -7,8 +7,6 @@ use std::sync::Mutex;
 use serde::Serialize;
 
 use super::mark::Mark;
-use super::plot;
-use super::sample::Sample;
 use crate::chaos::clients::writer::Totals;
 use crate::chaos::clients::{strong, tables};
 use crate::chaos::nodes::cluster::Cluster;
@@ -34,9 +32,7 @@ pub struct Report {
     pub memory_bytes_max_of_a_node: u64,
     pub strong: strong::Notes,
     pub tables: Option<tables::Notes>,
-    #[serde(rename = "troubles")]
     pub faults: Vec<Mark>,
-    pub samples: Vec<Sample>,
 }
 
 impl Report {
@@ -44,7 +40,6 @@ impl Report {
         seed: u64,
         cluster: &Cluster,
         tally: &Mutex<Totals>,
-        samples: Vec<Sample>,
         faults: Vec<Mark>,
         unequal_keys: Option<u64>,
         strong: strong::Notes,
@@ -77,7 +72,6 @@ impl Report {
             strong,
             tables: None,
             faults,
-            samples,
         }
     }
 
@@ -89,12 +83,11 @@ impl Report {
             && self.unequal_keys == Some(0)
     }
 
-    /// `chaos.json` and `chaos.svg` in a folder.
+    /// Writes `chaos.json` into a folder.
     pub fn write(&self, folder: &Path) -> anyhow::Result<()> {
         let mut text = serde_json::to_string_pretty(self)?;
         text.push('\n');
         std::fs::write(folder.join("chaos.json"), text)?;
-        std::fs::write(folder.join("chaos.svg"), plot::draw(self))?;
         Ok(())
     }
 

@@ -1,7 +1,6 @@
 //! Runs tests, each in a process of its own. So one that hangs is ended alone, and the cost of each can be measured.
 
 mod one_test;
-pub mod stamps;
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -119,12 +118,6 @@ pub fn run<'a>(root: &Path, step: &str, tests: &'a [Test<'a>], limits: Limits) -
 }
 
 impl Report<'_> {
-    /// True if every test of this program ran and passed.
-    pub fn has_passed(&self, program: &Program) -> bool {
-        let mut own = self.0.iter().filter(|(test, _)| test.program.path == program.path);
-        own.all(|(_, ending)| ending.verdict == Verdict::Passed)
-    }
-
     /// The step's remark, if all tests passed. The error names each test that failed or did not run.
     pub fn conclude(&self) -> anyhow::Result<String> {
         let mut failed = Vec::new();
@@ -208,11 +201,9 @@ mod tests {
         tests.retain(|test| test.name != "fails");
         let report = run(folder.path(), "step", &tests, limits)?;
         assert!(report.conclude().expect_err("one did not run").is::<NotRun>());
-        assert!(!report.has_passed(&program));
 
         let report = run(folder.path(), "step", &tests[..1], limits)?;
         assert_eq!(report.conclude()?, "1 tests passed");
-        assert!(report.has_passed(&program));
         Ok(())
     }
 }

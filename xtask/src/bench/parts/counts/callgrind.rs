@@ -20,15 +20,13 @@ pub const WAIT_TIME_MAX: Duration = Duration::from_secs(300);
 const POLL_EVERY: Duration = Duration::from_millis(3);
 
 /// Beginnings of the names of threads that work in rare, large pieces. A short run has either none or too much of that.
-const UNCOUNTED_THREADS: [&str; 8] = [
+const UNCOUNTED_THREADS: [&str; 6] = [
     "torc-flusher",
     "torc-merger",
     "torc-background",
     "torc-scrubber",
     "torc-watch",
     "torc-prober",
-    "bio_",
-    "jemalloc",
 ];
 
 const FLAGS: &[&str] = &[
@@ -41,12 +39,6 @@ const FLAGS: &[&str] = &[
     "--instr-atstart=no",
     // An idle server runs few blocks of code, and has to notice an order within those.
     "--vgdb-poll=100",
-    // Valkey may time its periodic work by the processor's counter, which can't be held. The first flag would also
-    // turn the collection off at the start.
-    "--toggle-collect=serverCron",
-    "--collect-atstart=yes",
-];
-const CACHE_FLAGS: &[&str] = &[
     "--cache-sim=yes",
     "--I1=32768,8,64",
     "--D1=32768,8,64",
@@ -71,12 +63,9 @@ pub struct Dump {
 
 impl Callgrind {
     /// Callgrind with `program`, to which the caller adds arguments. `folder` is an absolute subfolder of the clock's.
-    pub fn command(folder: &Path, program: &Path, simulates_caches: bool) -> Command {
+    pub fn command(folder: &Path, program: &Path) -> Command {
         let mut command = valgrind_tool("valgrind", folder);
         command.args(FLAGS).env("GLIBC_TUNABLES", TUNABLES);
-        if simulates_caches {
-            command.args(CACHE_FLAGS);
-        }
         Clock::preload(command.arg(program));
         command
     }

@@ -14,7 +14,7 @@ use super::load::Setup;
 use crate::bench::options::Case;
 
 pub const FILE: &str = "xtask/count-ceilings.txt";
-pub const HOW_TO_RECORD: &str = "cargo xtask bench --only counts --against --ceilings record";
+pub const HOW_TO_RECORD: &str = "cargo xtask bench --only counts --ceilings record";
 
 /// No node takes part in an operation with fewer instructions. An idle one stays below this.
 const INSTRUCTIONS_MIN: f64 = 300.0;
@@ -96,7 +96,7 @@ impl Ceilings {
     }
 
     /// Puts a case's ceilings a margin above these counts.
-    pub fn record(&mut self, case: Case, counts: &Figures) -> anyhow::Result<()> {
+    pub fn record(&mut self, case: Case, counts: &Figures) {
         let share_min = if Setup::of(case).nodes > 1 {
             SEVERAL_NODES_SHARE_MIN
         } else {
@@ -105,10 +105,9 @@ impl Ceilings {
         let mut ceilings = [0.0; Figures::NAMES.len()];
         for ((ceiling, count), margin) in ceilings.iter_mut().zip(counts.values()).zip(MARGINS) {
             let share = margin.share.max(share_min);
-            *ceiling = count.context("a ceiling needs its count")? * (1.0 + share) + margin.more;
+            *ceiling = count * (1.0 + share) + margin.more;
         }
         self.0.insert(case, ceilings);
-        Ok(())
     }
 
     /// What is wrong with a case's counts, a sentence for each.
@@ -118,7 +117,7 @@ impl Ceilings {
         };
         let mut complaints = Vec::new();
         for (at, name) in Figures::NAMES.iter().enumerate() {
-            let Some(count) = counts.values()[at] else { continue };
+            let count = counts.values()[at];
             let ceiling = ceilings[at];
             if count > ceiling {
                 complaints.push(format!("{case}: {count:.2} {name}, above the ceiling of {ceiling}"));
@@ -136,7 +135,7 @@ impl Ceilings {
 pub fn ensure_measured(case: Case, counts: &Figures) -> anyhow::Result<()> {
     let missing = if counts.instructions < INSTRUCTIONS_MIN {
         "instructions"
-    } else if counts.data_misses == Some(0.0) {
+    } else if counts.data_misses == 0.0 {
         "data misses"
     } else if case.writes() && counts.allocations == 0.0 {
         "allocations, which need the program's symbols,"
@@ -145,7 +144,7 @@ pub fn ensure_measured(case: Case, counts: &Figures) -> anyhow::Result<()> {
     } else {
         return Ok(());
     };
-    bail!("the {missing} were not measured: {counts:?}")
+    bail!("{case}: the {missing} were not measured: {counts:?}")
 }
 
 #[cfg(test)]
@@ -154,7 +153,7 @@ mod tests {
 
     const SET: Figures = Figures {
         instructions: 16_000.0,
-        data_misses: Some(80.0),
+        data_misses: 80.0,
         allocations: 3.0,
         logged_bytes: 176.0,
         messages: 0.0,
@@ -173,13 +172,12 @@ mod tests {
         let ceilings = Ceilings::parse("# a comment\n\nset 16000 90 3.5 180 0 0 0.03\n")?;
         let complaints = |change| ceilings.complaints(Case::Set, &set_with(change)).join("; ");
         assert_eq!(complaints(|_| ()), "");
-        assert_eq!(complaints(|counts| counts.data_misses = None), "");
         assert_eq!(
             complaints(|counts| (counts.instructions, counts.allocations) = (16_001.0, 4.0)),
             "set: 16001.00 instructions, above the ceiling of 16000; set: 4.00 allocations, above the ceiling of 3.5"
         );
         assert_eq!(
-            complaints(|counts| counts.data_misses = Some(91.0)),
+            complaints(|counts| counts.data_misses = 91.0),
             "set: 91.00 data misses, above the ceiling of 90"
         );
         assert_eq!(
@@ -197,8 +195,8 @@ mod tests {
             counts.logged_bytes = 0.0;
         });
         let mut ceilings = Ceilings::parse("hset 1 2 3 4 5 6 7\nset 1 1 1 1 1 1 1")?;
-        ceilings.record(Case::Get, &get)?;
-        ceilings.record(Case::Set, &SET)?;
+        ceilings.record(Case::Get, &get);
+        ceilings.record(Case::Set, &SET);
         let read = Ceilings::parse(&ceilings.text())?;
         assert_eq!(read.0[&Case::Hset], [1.0, 2.0, 3.0, 4.0, 5.0, 6.0, 7.0]);
         assert!(read.complaints(Case::Get, &get).is_empty() && read.complaints(Case::Set, &SET).is_empty());
@@ -224,10 +222,10 @@ mod tests {
     #[test]
     fn counts_of_nothing_are_refused() {
         let is_measured = |case, change| ensure_measured(case, &set_with(change)).is_ok();
-        assert!(is_measured(Case::Set, |counts| counts.data_misses = None));
+        assert!(is_measured(Case::Set, |_| ()));
         assert!(is_measured(Case::Get, |counts| counts.logged_bytes = 0.0));
         assert!(!is_measured(Case::Get, |counts| counts.instructions = 40.0));
-        assert!(!is_measured(Case::Get, |counts| counts.data_misses = Some(0.0)));
+        assert!(!is_measured(Case::Get, |counts| counts.data_misses = 0.0));
         assert!(!is_measured(Case::Set, |counts| counts.allocations = 0.0));
         assert!(!is_measured(Case::Set, |counts| counts.logged_bytes = 0.0));
     }

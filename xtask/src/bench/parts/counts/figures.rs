@@ -1,13 +1,11 @@
 //! What is counted.
 
-use serde::Serialize;
-
 /// The counts of one operation, at one server or at several together.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Serialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq)]
 pub struct Figures {
     pub instructions: f64,
-    /// Reads and writes of data that miss the last cache. `None` unless caches were simulated.
-    pub data_misses: Option<f64>,
+    /// Reads and writes of data that miss the last cache.
+    pub data_misses: f64,
     pub allocations: f64,
     pub logged_bytes: f64,
     /// What the node has sent to its peers.
@@ -29,15 +27,15 @@ impl Figures {
     ];
 
     /// In the order of [`Self::NAMES`].
-    pub fn values(&self) -> [Option<f64>; Self::NAMES.len()] {
+    pub fn values(&self) -> [f64; Self::NAMES.len()] {
         [
-            Some(self.instructions),
+            self.instructions,
             self.data_misses,
-            Some(self.allocations),
-            Some(self.logged_bytes),
-            Some(self.messages),
-            Some(self.peer_bytes),
-            Some(self.commits),
+            self.allocations,
+            self.logged_bytes,
+            self.messages,
+            self.peer_bytes,
+            self.commits,
         ]
     }
 

@@ -33,7 +33,7 @@ pub enum Data {
     MergingCounters,
     OneSet,
     ManySets,
-    /// A table in Torc, and strings in Valkey.
+    /// The items of a table.
     Items,
 }
 
@@ -204,11 +204,11 @@ impl Load {
     fn write(&mut self, number: u64, batch: &mut RequestBatch) {
         let name = self.name(number);
         match self.data {
-            Data::Items if self.protocol == Protocol::Dynamodb => {
+            Data::Items => {
                 // Each write has another text, because Torc does not write an item that is unchanged.
                 batch.add(&Series::new().put_item(number, &self.value()));
             }
-            Data::Strings | Data::Items => batch.add_command(&["SET", &name, &self.value()]),
+            Data::Strings => batch.add_command(&["SET", &name, &self.value()]),
             Data::Counters | Data::MergingCounters => batch.add_command(&["INCR", &name]),
             Data::ManySets => batch.add_command(&["SADD", &name, "m"]),
             Data::ManyHashes => batch.add_command(&["HSET", &name, "f", &self.value()]),

@@ -10,14 +10,6 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Format {
-    /// Torc's segments.
-    Wal,
-    /// Valkey's append-only files.
-    Aof,
-}
-
 /// Where a log ends.
 pub struct LogEnd {
     newest_file: PathBuf,
@@ -26,19 +18,13 @@ pub struct LogEnd {
 
 impl LogEnd {
     /// That of the server with this data directory.
-    pub fn find(data: &Path, format: Format) -> anyhow::Result<Self> {
-        let (folder, extension) = match format {
-            Format::Wal => (data.join("store/log"), "log"),
-            Format::Aof => (data.join("appendonlydir"), "aof"),
-        };
+    pub fn find(data: &Path) -> anyhow::Result<Self> {
+        let folder = data.join("store/log");
         let entries = std::fs::read_dir(&folder).into_iter().flatten().flatten();
         let paths = entries.map(|entry| entry.path());
-        let newest_file = paths.filter(|path| path.extension() == Some(extension.as_ref())).max();
+        let newest_file = paths.filter(|path| path.extension() == Some("log".as_ref())).max();
         let newest_file = newest_file.with_context(|| format!("no log in {}", folder.display()))?;
-        let offset = match format {
-            Format::Wal => end_of_batches(&File::open(&newest_file)?)?,
-            Format::Aof => newest_file.metadata()?.len(),
-        };
+        let offset = end_of_batches(&File::open(&newest_file)?)?;
         Ok(Self { newest_file, offset })
     }
 
@@ -90,7 +76,7 @@ mod tests {
     fn end_after(data: &Path, name: &str, content: &[u8]) -> anyhow::Result<LogEnd> {
         std::fs::create_dir_all(data.join("store/log"))?;
         std::fs::write(data.join("store/log").join(name), content)?;
-        LogEnd::find(data, Format::Wal)
+        LogEnd::find(data)
     }
 
     #[test]

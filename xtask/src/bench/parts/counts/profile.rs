@@ -2,23 +2,20 @@
 
 use anyhow::Context;
 
-/// The entry points of glibc's allocator, of mimalloc and of jemalloc, without their prefixes and suffixes.
-const ALLOCATING: [&str; 8] = [
+/// The entry points of glibc's allocator and of mimalloc, without their prefixes and suffixes.
+const ALLOCATING: [&str; 6] = [
     "malloc",
     "calloc",
     "zalloc",
     "realloc",
     "wmalloc_small",
     "wzalloc_small",
-    "mallocx",
-    "rallocx",
 ];
-const ALLOCATOR_PREFIXES: [&str; 3] = ["mi_", "_mi_", "je_"];
+const ALLOCATOR_PREFIXES: [&str; 2] = ["mi_", "_mi_"];
 
 #[derive(Debug, PartialEq, Eq)]
 pub struct Profile {
     pub instructions: u64,
-    /// 0 unless caches were simulated.
     pub data_misses: u64,
     /// Calls into the allocator. The program needs its symbols for these.
     pub allocations: u64,
@@ -71,8 +68,8 @@ fn allocations(text: &str) -> anyhow::Result<u64> {
 fn allocates(function: &str) -> bool {
     // Callgrind appends the depth of a recursion, as in `malloc'2`.
     let name = function.split('\'').next().unwrap_or_default();
-    let name = name.trim_start_matches("mi_").trim_start_matches("je_");
-    ALLOCATING.contains(&name.trim_end_matches("_aligned").trim_end_matches("_with_usize"))
+    let name = name.trim_start_matches("mi_");
+    ALLOCATING.contains(&name.trim_end_matches("_aligned"))
 }
 
 fn is_in_allocator(function: &str) -> bool {
@@ -99,18 +96,17 @@ mod tests {
         let calls = [
             ("__rust_alloc", "mi_malloc_aligned", 1),
             ("__rust_realloc", "mi_realloc_aligned'2", 20),
-            ("zmalloc", "je_malloc", 300),
             ("strdup", "malloc", 4_000),
             ("__rust_alloc", "mi_wmalloc_small", 600_000),
             ("__rust_alloc_zeroed", "mi_wzalloc_small", 7_000_000),
             ("mi_theap_realloc_zero", "mi_malloc", 50_000),
             ("realloc", "malloc", 50_000),
-            ("zfree", "je_malloc_usable_size", 50_000),
+            ("strdup", "malloc_usable_size", 50_000),
             ("__rust_dealloc", "mi_free", 50_000),
         ];
         let lines = calls.map(|(from, to, count)| format!("fn={from}\n0 5\ncfn={to}\ncalls={count} 0 \n0 9\n\n"));
         let profile = Profile::parse(&format!("{HEAD}{}totals: 1\n", lines.concat()))?;
-        assert_eq!(profile.allocations, 7_604_321);
+        assert_eq!(profile.allocations, 7_604_021);
         Ok(())
     }
 

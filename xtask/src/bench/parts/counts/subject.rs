@@ -1,4 +1,4 @@
-//! What is counted: one Valkey, or one, three or six nodes of Torc, on one held clock.
+//! What is counted: one, three or six nodes of Torc, on one held clock.
 //!
 //! Load comes in rounds. The servers are stopped while a round is sent, and several nodes then run in turn. So each
 //! finds the same requests and messages waiting in every run, whatever else the machine does.
@@ -16,15 +16,14 @@ use super::clock::Clock;
 use super::figures::Figures;
 use super::items;
 use super::load::{Caller, Data, Load, Protocol, RequestBatch, Setup};
-use super::logs::{Format, LogEnd};
+use super::logs::LogEnd;
 use crate::base::retry::retry_for;
 use crate::bench::context::Bench;
 use crate::bench::entrants::Mode;
 use crate::bench::measuring::connection::Connection;
 use crate::bench::options::Case;
-use crate::bench::rival::Rival;
 use crate::leader::Leader;
-use crate::server::{self, Durability};
+use crate::server;
 
 const CONNECTIONS: usize = 25;
 /// About what a round takes without callgrind.
@@ -57,7 +56,6 @@ pub struct Subject<'a> {
     bench: &'a Bench,
     setup: Setup,
     protocol: Protocol,
-    log_format: Format,
     clock: Clock,
     /// The first one gets the requests.
     nodes: Vec<Node>,
@@ -71,13 +69,19 @@ struct Node {
 
 impl<'a> Subject<'a> {
     /// Starts and fills the nodes.
-    pub fn torc(bench: &'a Bench, setup: Setup) -> anyhow::Result<Self> {
+    pub fn start(bench: &'a Bench, setup: Setup) -> anyhow::Result<Self> {
         let protocol = match (setup.data, setup.mode.database()) {
             (Data::Items, _) => Protocol::Dynamodb,
             (_, database) => Protocol::Resp { database },
         };
         let folder = std::path::absolute(bench.fresh("counts")?)?;
-        let mut subject = Self::without_nodes(bench, setup, protocol, Format::Wal, &folder)?;
+        let mut subject = Self {
+            bench,
+            setup,
+            protocol,
+            clock: Clock::new(&folder)?,
+            nodes: Vec::new(),
+        };
         let first_port = server::free_base_port()?;
         let base_ports = Vec::from_iter((0..setup.nodes).map(|index| first_port + 10 * index));
         let mut settings = String::from("shards = 1\n");
@@ -86,42 +90,15 @@ impl<'a> Subject<'a> {
             settings += &format!("join = {peers:?}");
         }
         for (number, base_port) in (1..).zip(base_ports) {
-            let node = Node::torc(bench, &folder, format!("n{number}"), base_port, &settings)?;
+            let node = Node::start(bench, &folder, format!("n{number}"), base_port, &settings)?;
             subject.nodes.push(node);
         }
-        let prepared = subject.prepare_torc();
+        let prepared = subject.prepare();
         prepared.with_context(|| format!("Torc, whose logs are in {}", folder.display()))?;
         Ok(subject)
     }
 
-    /// Starts and fills it.
-    pub fn valkey(bench: &'a Bench, setup: Setup) -> anyhow::Result<Self> {
-        let folder = std::path::absolute(bench.fresh("counts")?)?;
-        let mut subject = Self::without_nodes(bench, setup, Protocol::Resp { database: 0 }, Format::Aof, &folder)?;
-        subject.nodes.push(Node::valkey(bench, &folder)?);
-        let prepared = subject.nodes[0].await_answer(0).and_then(|()| subject.fill());
-        prepared.with_context(|| format!("Valkey, whose log is in {}", folder.display()))?;
-        Ok(subject)
-    }
-
-    fn without_nodes(
-        bench: &'a Bench,
-        setup: Setup,
-        protocol: Protocol,
-        log_format: Format,
-        folder: &Path,
-    ) -> anyhow::Result<Self> {
-        Ok(Self {
-            bench,
-            setup,
-            protocol,
-            log_format,
-            clock: Clock::new(folder)?,
-            nodes: Vec::new(),
-        })
-    }
-
-    fn prepare_torc(&mut self) -> anyhow::Result<()> {
+    fn prepare(&mut self) -> anyhow::Result<()> {
         let client = Client::new();
         for node in &mut self.nodes {
             node.await_answer(Mode::Consistent.database())?;
@@ -261,11 +238,8 @@ impl<'a> Subject<'a> {
         Ok(ends.map(|(after, before)| after.bytes_since(before)).collect())
     }
 
-    /// Each node's [`TRAFFIC_METRICS`] so far; none for Valkey.
+    /// Each node's [`TRAFFIC_METRICS`] so far.
     fn traffic(&mut self) -> anyhow::Result<Vec<[f64; 3]>> {
-        if self.log_format != Format::Wal {
-            return Ok(Vec::new());
-        }
         let addresses = Vec::from_iter(self.nodes.iter().map(|node| node.address(HTTP_PORT)));
         let scrapes = std::thread::spawn(move || addresses.iter().map(|address| traffic_at(address)).collect());
         // Before a node gives its metrics, it may wait a moment for the status of the Raft groups.
@@ -278,7 +252,7 @@ impl<'a> Subject<'a> {
 
     fn log_ends(&self) -> anyhow::Result<Vec<LogEnd>> {
         let nodes = self.nodes.iter();
-        nodes.map(|node| LogEnd::find(&node.data(), self.log_format)).collect()
+        nodes.map(|node| LogEnd::find(&node.data())).collect()
     }
 
     fn figures(&self, node: &Node, case: Case, operations: usize, logged_bytes: u64) -> anyhow::Result<Figures> {
@@ -300,7 +274,7 @@ impl<'a> Subject<'a> {
         let each = |count: u64| count as f64 / operations as f64;
         Ok(Figures {
             instructions: each(instructions),
-            data_misses: (!options.no_misses).then_some(each(data_misses)),
+            data_misses: each(data_misses),
             allocations: each(allocations),
             logged_bytes: each(logged_bytes),
             ..Figures::default()
@@ -313,7 +287,7 @@ impl<'a> Subject<'a> {
             self.send(callers, &batches)?;
             self.serve(callers, &batches)?;
         }
-        if self.setup.mode == Mode::Consistent && self.log_format == Format::Wal {
+        if self.setup.mode == Mode::Consistent {
             // The last entries are applied after their replies. Followers first have to learn of their commit, from a
             // heartbeat that comes every 250 ms.
             self.pass_time(if self.nodes.len() == 1 { 2 } else { 7 })?;
@@ -401,32 +375,12 @@ impl<'a> Subject<'a> {
 }
 
 impl Node {
-    fn torc(bench: &Bench, parent: &Path, name: String, base_port: u16, settings: &str) -> anyhow::Result<Self> {
+    fn start(bench: &Bench, parent: &Path, name: String, base_port: u16, settings: &str) -> anyhow::Result<Self> {
         let folder = server::emptied(parent.join(&name))?;
         let config = folder.join("torc.toml");
         std::fs::write(&config, server::torc_config(&folder.join(&name), base_port, settings))?;
-        let command = Callgrind::command(&folder, &bench.program, !bench.options.counts.no_misses);
+        let command = Callgrind::command(&folder, &bench.program);
         let process = Callgrind::start(&mut process::serve(command, &config)?, folder)?;
-        Ok(Self {
-            name,
-            base_port,
-            process,
-        })
-    }
-
-    fn valkey(bench: &Bench, parent: &Path) -> anyhow::Result<Self> {
-        let name = "valkey".to_owned();
-        let base_port = server::free_base_port()?;
-        let folder = server::emptied(parent.join(&name))?;
-        let data = server::emptied(folder.join(&name))?;
-        let program = Rival::Valkey.program(&bench.root)?;
-        let mut command = Callgrind::command(&folder, &program, !bench.options.counts.no_misses);
-        command.args(["--bind", "127.0.0.1", "--port", &(base_port + RESP_PORT).to_string()]);
-        command.arg("--dir").arg(data);
-        command.args(Rival::Valkey.settings(Durability::Always));
-        // No rewrite of the log, and no entries in the slow log, for which every command is slow enough here.
-        command.args("--auto-aof-rewrite-percentage 0 --slowlog-log-slower-than 3600000000 --hz 1".split(' '));
-        let process = Callgrind::start(server::logged(&mut command, &folder.join("valkey.log"))?, folder)?;
         Ok(Self {
             name,
             base_port,

@@ -3,11 +3,9 @@
 
 mod table;
 
-use std::fmt::Write as _;
 use std::time::Instant;
 
 use anyhow::{Context, ensure};
-use serde::Serialize;
 
 use self::table::{Call, SHAPES, Shape};
 use crate::base::draw::Draw;
@@ -15,7 +13,6 @@ use crate::bench::context::Bench;
 use crate::bench::entrants::{self, Entrant, Mode, Role};
 use crate::bench::measuring::connection::Connection;
 use crate::bench::measuring::cpu::Reading;
-use crate::bench::measuring::load::Disk;
 use crate::bench::measuring::run::{Pace, Run};
 use crate::bench::rival::Rival;
 use crate::server::{Durability, Kind};
@@ -28,22 +25,8 @@ const PIPELINE_OPERATIONS: u64 = 16;
 /// Valkey does not rewrite its log, as Torc's flushes and compactions are not counted.
 const NO_REWRITES: &str = "--auto-aof-rewrite-percentage 0";
 
-#[derive(Debug, Serialize)]
-pub struct Shapes {
-    pace: Pace,
-    versions: Vec<String>,
-    rows: Vec<Row>,
-}
-
-#[derive(Debug, Serialize)]
-struct Row {
-    shape: &'static str,
-    usual: Cost,
-    tenfold: Cost,
-}
-
 /// The CPU time of one operation.
-#[derive(Debug, Clone, Copy, Serialize)]
+#[derive(Debug, Clone, Copy)]
 struct Cost {
     size: u64,
     torc_us: f64,
@@ -60,24 +43,27 @@ struct Client {
     reply_items: u64,
 }
 
-pub fn measure(bench: &Bench, disks: &mut Vec<Disk>, result: &mut Option<Shapes>) -> anyhow::Result<()> {
+pub fn measure(bench: &Bench) -> anyhow::Result<()> {
     let pace = bench.options.pace(PACE);
-    let versions = bench.versions(&[Rival::Valkey])?;
-    disks.push(bench.disk()?);
+    println!(
+        "\n## Command shapes\n\n{}. One connection sends pipelines of {PIPELINE_OPERATIONS} operations to one node. \
+         Writes are synced. Cells are the mean CPU time of an operation, without flushes and compactions. {pace}\n\n\
+         | shape | size | Torc, µs | Valkey, µs | ratio | size | Torc, µs | Valkey, µs | ratio |\n|---|{}",
+        bench.versions(&[Rival::Valkey])?,
+        "--:|".repeat(8)
+    );
     let start = |role| Entrant::start(bench, role, Durability::Always, Kind::Torc, NO_REWRITES);
     let servers = [start(Role::Torc(Mode::Consistent))?, start(Role::Rival(Rival::Valkey))?];
-    let rows = Vec::new();
-    let shapes = result.insert(Shapes { pace, versions, rows });
+    let mut logarithms = Vec::new();
     for shape in SHAPES {
         let cost = |size| compare(&servers, shape, size, pace).with_context(|| format!("{} of {size}", shape.name));
-        let row = Row {
-            shape: shape.name,
-            usual: cost(shape.size)?,
-            tenfold: cost(10 * shape.size)?,
-        };
-        println!("{}", row.markdown());
-        shapes.rows.push(row);
+        let costs = [cost(shape.size)?, cost(10 * shape.size)?];
+        println!("| {} | {} |", shape.name, costs.map(Cost::cells).join(" | "));
+        logarithms.extend(costs.map(|cost| cost.ratio().ln()));
     }
+    let count = logarithms.len();
+    let mean = (logarithms.iter().sum::<f64>() / count as f64).exp();
+    println!("\nThe geometric mean of all {count} ratios is **{mean:.2}**.");
     Ok(())
 }
 
@@ -111,8 +97,8 @@ fn compare(servers: &[Entrant; 2], shape: &'static Shape, size: u64, pace: Pace)
     );
     Ok(Cost {
         size,
-        torc_us: runs[0].median.cpu_us,
-        valkey_us: runs[1].median.cpu_us,
+        torc_us: runs[0].cpu_us,
+        valkey_us: runs[1].cpu_us,
     })
 }
 
@@ -164,36 +150,6 @@ impl Client {
         let commands = operations.iter().flat_map(|operation| operation.split("; "));
         let commands = commands.map(|command| command.split_ascii_whitespace().collect());
         self.connection.count_items(&Vec::from_iter(commands))
-    }
-}
-
-impl Shapes {
-    pub fn append(&self, text: &mut String) {
-        let _ = writeln!(
-            text,
-            "\n## Command shapes\n\n{}. One connection sends pipelines of {PIPELINE_OPERATIONS} operations to one \
-             node. Writes are synced. Cells are the mean CPU time of an operation in {} alternating runs of about {} \
-             s, without flushes and compactions.\n\n\
-             | shape | size | Torc, µs | Valkey, µs | ratio | size | Torc, µs | Valkey, µs | ratio |\n|---|{}",
-            self.versions.join(", "),
-            self.pace.rounds,
-            self.pace.seconds,
-            "--:|".repeat(8)
-        );
-        for row in &self.rows {
-            let _ = writeln!(text, "{}", row.markdown());
-        }
-        let costs = self.rows.iter().flat_map(|row| [row.usual, row.tenfold]);
-        let logarithms: f64 = costs.map(|cost| cost.ratio().ln()).sum();
-        let count = 2 * self.rows.len();
-        let mean = (logarithms / count as f64).exp();
-        let _ = writeln!(text, "\nThe geometric mean of all {count} ratios is **{mean:.2}**.");
-    }
-}
-
-impl Row {
-    fn markdown(&self) -> String {
-        format!("| {} | {} | {} |", self.shape, self.usual.cells(), self.tenfold.cells())
     }
 }
 

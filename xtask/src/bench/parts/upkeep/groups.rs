@@ -2,14 +2,14 @@
 
 use serde_json::Value;
 
-use super::{Bench, Loaded, Row, start};
+use super::{Bench, Loaded, start};
 use crate::server::Kind;
 
 const BUCKET: &str = "redis";
 /// The index of the node that loses its disk.
 const WIPED: usize = 2;
 
-pub(super) fn measure(bench: &Bench) -> anyhow::Result<Vec<Row>> {
+pub(super) fn measure(bench: &Bench) -> anyhow::Result<()> {
     let server = start(bench, Kind::TorcDevAsRedis)?;
     server.split(BUCKET, 1)?;
     let mut cluster = Loaded::on(bench, server)?;
@@ -19,7 +19,7 @@ pub(super) fn measure(bench: &Bench) -> anyhow::Result<Vec<Row>> {
     let is_whole = |cluster: &Loaded| groups(cluster, WIPED).first()?["copy"]["whole"].as_bool();
     let is_written = |cluster: &Loaded| cluster.metric(WIPED, "torc_store_records_written_total") > 0.0;
     cluster.until("the snapshot transfer begins", is_written)?;
-    let snapshot = cluster.time("snapshot transfer", 1.0, |cluster| {
+    cluster.time("snapshot transfer", || {
         cluster.until("the snapshot transfer ends", |cluster| is_whole(cluster) == Some(true))?;
         Ok(keys)
     })?;
@@ -28,11 +28,10 @@ pub(super) fn measure(bench: &Bench) -> anyhow::Result<Vec<Row>> {
     cluster.server.order(&format!("bucket set {BUCKET} --groups 2"))?;
     let has_child = |cluster: &Loaded| groups(cluster, 0).iter().filter(|it| it["leader"].is_string()).count() == 2;
     cluster.until("the new group has a leader", has_child)?;
-    let split = cluster.time("split", 1.0, |cluster| {
+    cluster.time("split", || {
         cluster.until("the split ends", |cluster| are_serving(cluster, 2))?;
         Ok(keys / 2)
-    })?;
-    Ok(vec![snapshot, split])
+    })
 }
 
 /// The bucket's groups as a node sees them; none if it does not answer.

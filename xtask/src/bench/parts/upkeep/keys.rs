@@ -3,10 +3,8 @@
 use anyhow::{Context, ensure};
 use serde::Deserialize;
 
-use super::{Bench, Connection, Loaded, Row};
+use super::{Bench, Connection, Loaded};
 use crate::server::Kind;
-
-const AIM: f64 = 5.0;
 
 #[derive(Deserialize)]
 struct Page {
@@ -14,17 +12,15 @@ struct Page {
     next: Option<String>,
 }
 
-pub(super) fn measure(bench: &Bench) -> anyhow::Result<Vec<Row>> {
-    let mut cluster = Loaded::new(bench, Kind::TorcDev)?;
-    let rows = vec![
-        cluster.time("DBSIZE", AIM, |cluster| count(cluster))?,
-        cluster.time("listing over HTTP", AIM, |cluster| list(cluster))?,
-    ];
-    // The light load has keys too.
-    for row in &rows {
-        ensure!(row.records >= cluster.generator.keys, "{} missed keys", row.work);
-    }
-    Ok(rows)
+pub(super) fn measure(bench: &Bench) -> anyhow::Result<()> {
+    let cluster = Loaded::new(bench, Kind::TorcDev)?;
+    let complete = |keys: u64| {
+        // The light load has keys too.
+        ensure!(keys >= cluster.generator.keys, "only {keys} keys were found");
+        Ok(keys)
+    };
+    cluster.time("DBSIZE", || complete(count(&cluster)?))?;
+    cluster.time("listing over HTTP", || complete(list(&cluster)?))
 }
 
 fn count(cluster: &Loaded) -> anyhow::Result<u64> {

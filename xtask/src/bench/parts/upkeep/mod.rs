@@ -8,20 +8,18 @@ mod repair;
 mod restore;
 mod trim;
 
-use std::fmt::Write as _;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::{anyhow, ensure};
 use clap::ValueEnum;
-use serde::Serialize;
 use serde_json::Value;
 use torc_testkit::client::Client;
 
 use crate::bench::context::Bench;
 use crate::bench::measuring::connection::Connection;
-use crate::bench::measuring::load::{Disk, Generator};
+use crate::bench::measuring::load::Generator;
 use crate::bench::measuring::numbers::grouped;
 use crate::bench::options::Work;
 use crate::children;
@@ -40,44 +38,17 @@ const QUIET_TIME: Duration = Duration::from_secs(5);
 /// The timeout of every wait.
 const WAIT_MAX: Duration = Duration::from_secs(1_800);
 
-/// What was measured.
-#[derive(Debug, Serialize)]
-pub struct Upkeep {
-    pub rows: Vec<Row>,
-}
-
-/// One kind of work.
-#[derive(Debug, Serialize)]
-pub struct Row {
-    pub work: String,
-    /// The records that it went through.
-    pub records: u64,
-    pub seconds: f64,
-    /// The rate at which clients loaded the same cluster.
-    pub written_per_second: f64,
-    /// The CPU time of all nodes for one of its records.
-    pub cpu_us: f64,
-    /// The same for one of the clients' writes.
-    pub write_cpu_us: f64,
-    /// The target for the ratio of the work's rate to `written_per_second`.
-    pub aim: f64,
-    /// The light load's p99 without the work.
-    pub quiet_p99_us: f64,
-    /// The same beside the work, unless that ran alone.
-    pub p99_us: Option<f64>,
-}
-
 /// Measures the kinds of work that are asked for.
-pub fn measure(bench: &Bench, disks: &mut Vec<Disk>, result: &mut Option<Upkeep>) -> anyhow::Result<()> {
-    disks.push(bench.disk()?);
-    let upkeep = result.insert(Upkeep { rows: Vec::new() });
+pub fn measure(bench: &Bench) -> anyhow::Result<()> {
+    println!(
+        "\n## Upkeep, three nodes beside 200 requests a second\n\n| work | s | records/s | clients wrote, keys/s | \
+         ratio | µs of CPU a record | p99 without the work, ms | p99 with it, ms |\n|---|{}",
+        "--:|".repeat(7)
+    );
     let asked = &bench.options.works;
-    for work in if asked.is_empty() {
-        Work::value_variants()
-    } else {
-        asked
-    } {
-        upkeep.rows.extend(match work {
+    let is_asked = |work: &&Work| asked.is_empty() || asked.contains(work);
+    for work in Work::value_variants().iter().filter(is_asked) {
+        match work {
             Work::Moves => moves::measure(bench),
             Work::Groups => groups::measure(bench),
             Work::Keys => keys::measure(bench),
@@ -85,7 +56,7 @@ pub fn measure(bench: &Bench, disks: &mut Vec<Disk>, result: &mut Option<Upkeep>
             Work::Restore => restore::of_available(bench),
             Work::ConsistentRestore => restore::of_consistent(bench),
             Work::Trim => trim::measure(bench),
-        }?);
+        }?;
     }
     Ok(())
 }
@@ -97,10 +68,8 @@ struct Loaded {
     generator: Generator,
     client: Client,
     written_per_second: f64,
-    write_cpu_us: f64,
+    /// The light load's p99 without any work.
     quiet_p99_us: f64,
-    /// Work is timed without the light load.
-    is_alone: bool,
 }
 
 impl Loaded {
@@ -120,15 +89,10 @@ impl Loaded {
 
     /// Loads a cluster that runs already.
     fn on(bench: &Bench, server: Server) -> anyhow::Result<Self> {
-        let generator = Generator {
-            keys: bench.options.scaled(KEYS),
-            ..bench.generator.clone()
-        };
+        let generator = bench.generator(bench.options.scaled(KEYS));
         let started = Instant::now();
-        let cpu_us_before = children::cpu_us(&server.pids)?;
-        generator.write_beside(&server.addresses, "key:", generator.keys)?;
+        generator.write(&server.addresses, "key:")?;
         let written_per_second = generator.keys as f64 / started.elapsed().as_secs_f64();
-        let write_cpu_us = (children::cpu_us(&server.pids)? - cpu_us_before) / generator.keys as f64;
         let ((), quiet_p99_us) = beside_light_load(&server.addresses[0], || {
             std::thread::sleep(QUIET_TIME);
             Ok(())
@@ -138,41 +102,28 @@ impl Loaded {
             generator,
             client: Client::new(),
             written_per_second,
-            write_cpu_us,
             quiet_p99_us,
-            is_alone: bench.options.alone,
         })
     }
 
-    /// Times work beside the light load, which speaks to the first node. `run` returns the records that it went
-    /// through.
-    fn time(
-        &mut self,
-        work: &str,
-        aim: f64,
-        run: impl FnOnce(&mut Self) -> anyhow::Result<u64>,
-    ) -> anyhow::Result<Row> {
-        let address = self.server.addresses[0].clone();
+    /// Times work beside the light load, which speaks to the first node, and prints its row. `run` returns the records
+    /// that it went through.
+    fn time(&self, work: &str, run: impl FnOnce() -> anyhow::Result<u64>) -> anyhow::Result<()> {
         let started = Instant::now();
         let cpu_us_before = children::cpu_us(&self.server.pids)?;
-        let (records, p99_us) = if self.is_alone {
-            (run(self)?, None)
-        } else {
-            beside_light_load(&address, || run(self)).map(|(records, p99_us)| (records, Some(p99_us)))?
-        };
-        let row = Row {
-            work: work.to_owned(),
-            records,
-            seconds: started.elapsed().as_secs_f64(),
-            written_per_second: self.written_per_second,
-            cpu_us: (children::cpu_us(&self.server.pids)? - cpu_us_before) / records as f64,
-            write_cpu_us: self.write_cpu_us,
-            aim,
-            quiet_p99_us: self.quiet_p99_us,
-            p99_us,
-        };
-        println!("{}", row.line());
-        Ok(row)
+        let (records, p99_us) = beside_light_load(&self.server.addresses[0], run)?;
+        let seconds = started.elapsed().as_secs_f64();
+        let rate = records as f64 / seconds;
+        println!(
+            "| {work} | {seconds:.1} | {} | {} | **{:.2}** | {:.1} | {:.1} | {:.1} |",
+            grouped(rate),
+            grouped(self.written_per_second),
+            rate / self.written_per_second,
+            (children::cpu_us(&self.server.pids)? - cpu_us_before) / records as f64,
+            self.quiet_p99_us / 1e3,
+            p99_us / 1e3
+        );
+        Ok(())
     }
 
     /// A document of the node with this index, such as `/v1/status`.
@@ -240,38 +191,4 @@ fn light_client(address: &str, number: u32, started: Instant, is_over: &AtomicBo
         due += REQUEST_EVERY * LIGHT_CLIENTS;
     }
     Ok(latencies)
-}
-
-impl Row {
-    fn line(&self) -> String {
-        let rate = self.records as f64 / self.seconds;
-        format!(
-            "| {} | {} | {:.1} | {} | {} | **{:.2}** | {} | {:.1}, {:.1} | {:.1}, {} |",
-            self.work,
-            grouped(self.records as f64),
-            self.seconds,
-            grouped(rate),
-            grouped(self.written_per_second),
-            rate / self.written_per_second,
-            self.aim,
-            self.cpu_us,
-            self.write_cpu_us,
-            self.quiet_p99_us / 1e3,
-            self.p99_us
-                .map_or("no load".to_owned(), |us| format!("{:.1}", us / 1e3))
-        )
-    }
-}
-
-impl Upkeep {
-    pub fn append(&self, text: &mut String) {
-        text.push_str(
-            "\n## Upkeep, three nodes beside 200 requests a second\n\n| work | records | s | records/s | clients \
-             wrote, keys/s | ratio | aim | µs of CPU a record, a write | p99 ms alone, beside it |\n\
-             |---|--:|--:|--:|--:|--:|--:|--:|--:|\n",
-        );
-        for row in &self.rows {
-            let _ = writeln!(text, "{}", row.line());
-        }
-    }
 }

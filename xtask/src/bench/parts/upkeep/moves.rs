@@ -1,7 +1,7 @@
 //! A fourth node joins and leaves, and a node is rebuilt on an empty disk. A move counts from its plan to the end of
 //! its cleanup.
 
-use super::{Bench, Loaded, Row};
+use super::{Bench, Loaded};
 use crate::server::Kind;
 
 /// The index of the node that joins.
@@ -9,7 +9,7 @@ const FOURTH: usize = 3;
 /// The index of the node that loses its disk.
 const WIPED: usize = 2;
 
-pub(super) fn measure(bench: &Bench) -> anyhow::Result<Vec<Row>> {
+pub(super) fn measure(bench: &Bench) -> anyhow::Result<()> {
     let mut cluster = Loaded::new(bench, Kind::TorcDev)?;
     let keys = cluster.generator.keys;
     // Each of four nodes holds three quarters of the keys.
@@ -17,25 +17,24 @@ pub(super) fn measure(bench: &Bench) -> anyhow::Result<Vec<Row>> {
 
     cluster.server.add_node()?;
     cluster.until("partitions move", |cluster| is_moving(cluster) == Some(true))?;
-    let join = cluster.time("join", 1.0, |cluster| until_at_rest(cluster).map(|()| moved))?;
+    cluster.time("join", || until_at_rest(&cluster).map(|()| moved))?;
 
     cluster.server.order("cluster leave n4 --yes --no-wait")?;
     cluster.until("partitions move", |cluster| is_moving(cluster) == Some(true))?;
-    let leave = cluster.time("leave", 1.0, |cluster| until_at_rest(cluster).map(|()| moved))?;
+    cluster.time("leave", || until_at_rest(&cluster).map(|()| moved))?;
     cluster.until("the node ends", |cluster| cluster.get(FOURTH, "/v1/status").is_err())?;
 
     cluster.server.wipe_node(WIPED)?;
     cluster.until("the rebuild begins", |cluster| {
         cluster.metric(WIPED, "torc_rebuilt_records_total") > 0.0
     })?;
-    let rebuild = cluster.time("rebuild", 1.0, |cluster| {
+    cluster.time("rebuild", || {
         cluster.until("the rebuild ends", |cluster| {
             let status = cluster.get(WIPED, "/v1/status");
             status.is_ok_and(|status| status["transfers"].as_array().is_some_and(Vec::is_empty))
         })?;
         Ok(keys)
-    })?;
-    Ok(vec![join, leave, rebuild])
+    })
 }
 
 fn until_at_rest(cluster: &Loaded) -> anyhow::Result<()> {

@@ -5,34 +5,26 @@ use std::time::Instant;
 
 use serde_json::{Value, json};
 
-use super::{Bench, Loaded, Row};
+use super::{Bench, Loaded};
 use crate::bench::measuring::connection::Connection;
 use crate::server::Kind;
 
 /// The index of the node that is cut off.
 const BEHIND: usize = 2;
 
-pub(super) fn measure(bench: &Bench) -> anyhow::Result<Vec<Row>> {
+pub(super) fn measure(bench: &Bench) -> anyhow::Result<()> {
     let mut cluster = Loaded::new(bench, Kind::TorcDevThatFails)?;
-    let missed = cluster.generator.keys;
-    let named = catch_up(&mut cluster, "repair", "missed:", missed, |_| Ok(()))?;
+    catch_up(&mut cluster, "repair", "missed:", |_| Ok(()))?;
     // In this case the coordinator forgets which writes the node has missed.
-    let searched = catch_up(
-        &mut cluster,
-        "repair by Merkle trees alone",
-        "lost:",
-        missed,
-        |cluster| {
-            cluster.server.kill_node(1)?;
-            cluster.until("the node ends", |cluster| cluster.get(1, "/v1/status").is_err())?;
-            cluster.server.start_node(1)?;
-            cluster.until("the first node has a quorum again", |cluster| {
-                let connection = Connection::open(&cluster.server.addresses[0], 0);
-                connection.is_ok_and(|mut connection| connection.ask(&["SET", "light0", "value"]).is_ok())
-            })
-        },
-    )?;
-    Ok(vec![named, searched])
+    catch_up(&mut cluster, "repair by Merkle trees alone", "lost:", |cluster| {
+        cluster.server.kill_node(1)?;
+        cluster.until("the node ends", |cluster| cluster.get(1, "/v1/status").is_err())?;
+        cluster.server.start_node(1)?;
+        cluster.until("the first node has a quorum again", |cluster| {
+            let connection = Connection::open(&cluster.server.addresses[0], 0);
+            connection.is_ok_and(|mut connection| connection.ask(&["SET", "light0", "value"]).is_ok())
+        })
+    })
 }
 
 /// Writes keys at the second node during a cut, and then does `meanwhile`.
@@ -40,19 +32,18 @@ fn catch_up(
     cluster: &mut Loaded,
     work: &str,
     prefix: &str,
-    keys: u64,
     meanwhile: impl FnOnce(&mut Loaded) -> anyhow::Result<()>,
-) -> anyhow::Result<Row> {
+) -> anyhow::Result<()> {
     set_faults(cluster, &json!({"cut": ["n1", "n2"]}))?;
-    let generator = &cluster.generator;
+    let keys = cluster.generator.keys;
     let cut_at = Instant::now();
-    generator.write_beside(&cluster.server.addresses[1..BEHIND], prefix, keys)?;
+    cluster.generator.write(&cluster.server.addresses[1..BEHIND], prefix)?;
     // Two replicas take writes faster than three. At a ratio of 1, the node needs as long as it was away.
     cluster.written_per_second = keys as f64 / cut_at.elapsed().as_secs_f64();
     meanwhile(cluster)?;
     let written = |cluster: &Loaded| cluster.metric(BEHIND, "torc_store_records_written_total");
     let before = written(cluster);
-    cluster.time(work, 1.0, |cluster| {
+    cluster.time(work, || {
         set_faults(cluster, &json!({}))?;
         cluster.until("the node catches up", |cluster| {
             written(cluster) >= before + keys as f64

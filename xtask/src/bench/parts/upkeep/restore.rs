@@ -5,14 +5,14 @@
 use anyhow::Context;
 use serde_json::{Value, json};
 
-use super::{Bench, FOLDER, Loaded, Row};
+use super::{Bench, FOLDER, Loaded};
 use crate::server::Kind;
 
-pub(super) fn of_available(bench: &Bench) -> anyhow::Result<Vec<Row>> {
+pub(super) fn of_available(bench: &Bench) -> anyhow::Result<()> {
     measure(bench, Kind::TorcDevThatFails, "available", &json!({"conflict": "lww"}))
 }
 
-pub(super) fn of_consistent(bench: &Bench) -> anyhow::Result<Vec<Row>> {
+pub(super) fn of_consistent(bench: &Bench) -> anyhow::Result<()> {
     measure(
         bench,
         Kind::TorcDevAsRedis,
@@ -22,7 +22,7 @@ pub(super) fn of_consistent(bench: &Bench) -> anyhow::Result<Vec<Row>> {
 }
 
 /// `settings` are those of the bucket that is imported into.
-fn measure(bench: &Bench, kind: Kind, mode: &str, settings: &Value) -> anyhow::Result<Vec<Row>> {
+fn measure(bench: &Bench, kind: Kind, mode: &str, settings: &Value) -> anyhow::Result<()> {
     let copies = bench.fresh("copies")?;
     let cluster = Loaded::new(bench, kind)?;
     let keys = cluster.generator.keys;
@@ -31,19 +31,18 @@ fn measure(bench: &Bench, kind: Kind, mode: &str, settings: &Value) -> anyhow::R
     let listed = cluster.get(0, "/v1/backup/list")?;
     let backup = listed["backups"][0]["id"].as_str().context("no backup is listed")?;
 
-    let mut cluster = cluster.emptied(bench, kind, &copies.join("loaded"))?;
+    let cluster = cluster.emptied(bench, kind, &copies.join("loaded"))?;
     let url = format!("http://{}/v1/buckets/imported", cluster.server.http[0]);
     cluster.client.json("PUT", &url, Some(settings))?;
-    let import = cluster.time(&format!("import, {mode}"), 0.5, |cluster| {
+    cluster.time(&format!("import, {mode}"), || {
         let words = "import imported ../copies/export.jsonl";
         cluster.server.order(words).map(|()| keys)
     })?;
 
-    let mut cluster = cluster.emptied(bench, kind, &copies.join("imported"))?;
+    let cluster = cluster.emptied(bench, kind, &copies.join("imported"))?;
     std::fs::rename(copies.join("loaded/backups"), bench.data.join(FOLDER).join("backups"))?;
     let words = format!("restore {backup} --bucket redis --as restored --yes");
-    let restore = cluster.time(&format!("restore, {mode}"), 1.0, |cluster| {
+    cluster.time(&format!("restore, {mode}"), || {
         cluster.server.order(&words).map(|()| keys)
-    })?;
-    Ok(vec![import, restore])
+    })
 }

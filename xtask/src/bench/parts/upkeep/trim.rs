@@ -2,7 +2,7 @@
 
 use anyhow::ensure;
 
-use super::{Bench, Connection, Loaded, Row};
+use super::{Bench, Connection, Loaded};
 use crate::server::Kind;
 
 /// The members in one ZADD.
@@ -10,8 +10,8 @@ const BATCH_MEMBERS: u64 = 1_000;
 /// The share of its bytes that the set has once it is swept. Its leaves are then emptier, so it is above two fifths.
 const KEPT_BYTES_PERCENT: u64 = 43;
 
-pub(super) fn measure(bench: &Bench) -> anyhow::Result<Vec<Row>> {
-    let mut cluster = Loaded::new(bench, Kind::TorcDevAsRedis)?;
+pub(super) fn measure(bench: &Bench) -> anyhow::Result<()> {
+    let cluster = Loaded::new(bench, Kind::TorcDevAsRedis)?;
     // Only a bucket with a size counts its bytes.
     cluster.server.order("bucket set redis --bytes-max 1000GiB")?;
     let bytes_of_others = counted_bytes(&cluster)?;
@@ -26,17 +26,16 @@ pub(super) fn measure(bench: &Bench) -> anyhow::Result<Vec<Row>> {
     let bytes_of_set = counted_bytes(&cluster)? - bytes_of_others;
 
     let trimmed = members / 5 * 3;
-    let reply = cluster.time("trim of a sorted set, its reply", 1.0, |_| {
+    cluster.time("trim of a sorted set, its reply", || {
         let removed = connection.ask(&["ZREMRANGEBYSCORE", "done", "-inf", &format!("({trimmed}")])?;
         ensure!(removed == trimmed.to_string(), "it removed {removed} of {trimmed}");
         Ok(trimmed)
     })?;
     let bytes_swept = bytes_of_others + bytes_of_set * KEPT_BYTES_PERCENT / 100;
-    let sweep = cluster.time("trim of a sorted set, its sweep", 1.0, |cluster| {
+    cluster.time("trim of a sorted set, its sweep", || {
         let is_swept = |cluster: &Loaded| bytes(cluster).is_some_and(|bytes| bytes <= bytes_swept);
         cluster.until("the trim is swept", is_swept).map(|()| trimmed)
-    })?;
-    Ok(vec![reply, sweep])
+    })
 }
 
 fn counted_bytes(cluster: &Loaded) -> anyhow::Result<u64> {

@@ -28,11 +28,6 @@ func list(ctx context.Context, client *clientv3.Client) {
 		if int(page.Count) != *keys-listed {
 			log.Fatalf("after %d of %d keys, a page says that %d are left", listed, *keys, page.Count)
 		}
-		for at, kv := range page.Kvs {
-			if *distinct && string(kv.Value) != noise(key(listed+at)) {
-				log.Fatalf("%s has a wrong value", kv.Key)
-			}
-		}
 		if revision == 0 {
 			revision = page.Header.Revision
 		}

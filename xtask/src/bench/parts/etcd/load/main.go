@@ -28,7 +28,6 @@ var (
 	seconds    = flag.Float64("seconds", 2, "measured seconds, which follow a fourth as many of warm-up")
 	keys       = flag.Int("keys", 100_000, "how many keys there are")
 	valueBytes = flag.Int("value-bytes", 100, "bytes of a value")
-	distinct   = flag.Bool("distinct", false, "each key has its own value, which does not compress and which a list checks")
 
 	watchAddresses = flag.String("watch-addresses", "", "where the nodes serve watches")
 )
@@ -50,18 +49,11 @@ func main() {
 	target, err := connect(*kind, strings.Split(*addresses, ","))
 	check(err)
 	value := letters(*valueBytes)
-	valueOf := func(string) string { return value }
-	if *distinct {
-		valueOf = noise
-	}
 	switch *operation {
 	case "fill":
-		fill(ctx, target, valueOf)
+		fill(ctx, target, value)
 	case "set":
-		run(func(client int) error {
-			name := key(rand.IntN(*keys))
-			return target.set(ctx, client, name, valueOf(name))
-		})
+		run(func(client int) error { return target.set(ctx, client, key(rand.IntN(*keys)), value) })
 	case "get":
 		run(func(client int) error { return target.get(ctx, client, key(rand.IntN(*keys))) })
 	case "list":
@@ -73,14 +65,14 @@ func main() {
 	}
 }
 
-func fill(ctx context.Context, target store, valueOf func(key string) string) {
+func fill(ctx context.Context, target store, value string) {
 	together(func(client int) {
 		for first := client * batchKeys; first < *keys; first += *clients * batchKeys {
 			var names []string
 			for number := first; number < min(first+batchKeys, *keys); number++ {
 				names = append(names, key(number))
 			}
-			check(target.setAll(ctx, client, names, valueOf))
+			check(target.setAll(ctx, client, names, value))
 		}
 	})
 }
@@ -160,16 +152,6 @@ func letters(count int) string {
 		text[at] = 'a' + byte(rand.IntN(26))
 	}
 	return string(text)
-}
-
-// Random bytes that depend only on the key.
-func noise(key string) string {
-	var seed [32]byte
-	copy(seed[:], key)
-	value := make([]byte, *valueBytes)
-	_, err := rand.NewChaCha8(seed).Read(value)
-	check(err)
-	return string(value)
 }
 
 func check(err error) {

@@ -16,7 +16,7 @@ const patience = 30 * time.Second
 type store interface {
 	get(ctx context.Context, client int, key string) error
 	set(ctx context.Context, client int, key, value string) error
-	setAll(ctx context.Context, client int, keys []string, valueOf func(string) string) error
+	setAll(ctx context.Context, client int, keys []string, value string) error
 }
 
 func key(number int) string {
@@ -57,10 +57,10 @@ func (e etcd) set(ctx context.Context, _ int, key, value string) error {
 	return err
 }
 
-func (e etcd) setAll(ctx context.Context, _ int, keys []string, valueOf func(string) string) error {
+func (e etcd) setAll(ctx context.Context, _ int, keys []string, value string) error {
 	var puts []clientv3.Op
 	for _, key := range keys {
-		puts = append(puts, clientv3.OpPut(key, valueOf(key)))
+		puts = append(puts, clientv3.OpPut(key, value))
 	}
 	_, err := e.client.Txn(ctx).Then(puts...).Commit()
 	return err
@@ -77,10 +77,10 @@ func (t torc) set(ctx context.Context, client int, key, value string) error {
 	return t[client%len(t)].Set(ctx, key, value, 0).Err()
 }
 
-func (t torc) setAll(ctx context.Context, client int, keys []string, valueOf func(string) string) error {
+func (t torc) setAll(ctx context.Context, client int, keys []string, value string) error {
 	var pairs []string
 	for _, key := range keys {
-		pairs = append(pairs, key, valueOf(key))
+		pairs = append(pairs, key, value)
 	}
 	return t[client%len(t)].MSet(ctx, pairs).Err()
 }
