@@ -6,8 +6,6 @@ use crate::setup::kinds::RunKind;
 /// Why a run was not held to the usual rule.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Excuse {
-    /// The cluster states differ after a restored disk, and the features of 0.3.0 can't repair that.
-    DivergedBeforeUpgrade,
     /// Fallbacks alone acknowledged a put, by a ring in which the key had fewer replicas.
     FallbacksOnOldRing,
     /// A key got more replicas between the end of a put and the answer to its batch.

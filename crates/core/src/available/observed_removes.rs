@@ -7,19 +7,11 @@
 
 use std::sync::Arc;
 
-use crate::base::features;
-use crate::model::bucket::{Bucket, Conflict};
+use crate::model::bucket::Conflict;
 use crate::model::causality::{FieldFilter, LwwRecord, Record};
 use crate::model::key::RecordKey;
 use crate::site::Site;
 use crate::site::change::{Change, Changed};
-
-/// True if the writes to this bucket follow observed removes.
-#[must_use]
-#[inline]
-pub(crate) fn are_in_force(bucket: &Bucket, site: &Site) -> bool {
-    bucket.conflict == Conflict::Merge && site.has_feature(features::RELEASE_0_5)
-}
 
 /// Puts a change of its head before each field that is merged, unless one is there that knows of the field's writes.
 #[inline]
@@ -27,7 +19,7 @@ pub(crate) fn add_heads(changes: &mut Vec<(RecordKey, Change)>, site: &Site) {
     let Some(bucket) = changes.first().and_then(|(key, _)| site.catalog.bucket(key.bucket())) else {
         return;
     };
-    if !changes.iter().any(|change| observed_field(change).is_some()) || !are_in_force(bucket, site) {
+    if !changes.iter().any(|change| observed_field(change).is_some()) || bucket.conflict != Conflict::Merge {
         return;
     }
     let mut head_at: Option<usize> = None;

@@ -162,8 +162,7 @@ pub(crate) const FORWARD_GAPS_MAX: usize = 1 << 14;
 pub(crate) const SESSION_ROTATION_MS: u64 = 60_000;
 /// Largest frame between nodes, in bytes: a batch of whole records fits.
 pub const FRAME_BYTES_MAX: usize = 32 << 20;
-/// Largest frame for consistent buckets, in bytes: the largest job, entry or reply fits. None is that long before all
-/// members have [`crate::base::features::LARGE_JOBS`].
+/// Largest frame for consistent buckets, in bytes: the largest job, entry or reply fits.
 pub(crate) const GROUP_FRAME_BYTES_MAX: usize = 128 << 20;
 /// Records of a page that one replica pulls from another: the node's thread merges so many in about a millisecond.
 pub(crate) const PULL_RECORDS_MAX: u32 = 250;

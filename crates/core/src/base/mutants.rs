@@ -185,8 +185,6 @@ torc_txn::planted_bugs! {
     AtOnceUndurable: Run("available"),
     /// A write that joins an open commit is acknowledged before that is durable.
     BatchAcknowledgedEarly: Run("available"),
-    /// A write of a batch is acknowledged as having won, although the replica holds a greater timestamp.
-    BatchHidesWinner: Scenario("batches::a_later_put_is_stamped_below_an_earlier_one"),
     /// A comparison with several peers ends at the first reply.
     ComparedWithOnePeer: Scenario("batches::one_of_two_peers_differs"),
     /// A node that has stalled runs a forwarded command which its sender has given up meanwhile.
@@ -254,11 +252,11 @@ torc_txn::planted_bugs! {
     /// A replica that rebuilds after a loss confirms a hint without merging it, if it has the record again.
     RebuiltRecordSkipsHint: Run("available"),
     /// Tombstones are collected although what was read before the delete may still be in flight.
-    GcEarly: OldRun("overtaken-writes") + Scenario("tombstones::a_tombstone_reaches_a_replica_late"),
+    GcEarly: Scenario("tombstones::a_tombstone_reaches_a_replica_late"),
     /// Tombstones are collected although a node keeps an older hint for a replica.
-    GcWithHint: OldRun("tombstone-gc") + Scenario("tombstones::a_hint_outlasts_the_wait"),
+    GcWithHint: Scenario("tombstones::a_hint_outlasts_the_wait"),
     /// Tombstones are collected although a replica is unreachable.
-    GcWithoutAReplica: OldRun("tombstone-gc") + Scenario("tombstones::a_replica_misses_a_delete_for_long"),
+    GcWithoutAReplica: Scenario("tombstones::a_replica_misses_a_delete_for_long"),
     /// A record with an old timestamp counts as held for long, although it has just arrived.
     OldTimestampIsAge: Scenario("tombstones::a_tombstone_reaches_a_replica_late"),
     /// Only the primary replica looks how long it has held a tombstone.
@@ -272,7 +270,7 @@ torc_txn::planted_bugs! {
     /// Writes don't tell tombstone GC where to scan.
     DeathUnexpected: Scenario("tombstones::a_key_is_deleted_after_the_first_walk"),
     /// A node collects expired records by its own clock alone.
-    ExpiryDecidedLocally: OldRun("tombstone-gc") + Scenario("tombstones::a_tombstone_reaches_a_replica_late"),
+    ExpiryDecidedLocally: Scenario("tombstones::a_tombstone_reaches_a_replica_late"),
     /// A node on an older disk keeps what the other replicas have collected.
     NoQuarantine: Run("tombstone-gc"),
     /// A node on an old disk removes no records of `lww` buckets.
@@ -322,7 +320,7 @@ torc_txn::planted_bugs! {
     /// The records of a cancelled move stay on the target's disk.
     CopyKept: Run("moves"),
     /// Tombstones are collected while a target copies their partition.
-    GcUnderGoal: OldRun("moves-with-gc") + Scenario("tombstones::a_copy_stands_still"),
+    GcUnderGoal: Scenario("tombstones::a_copy_stands_still"),
     /// Tombstones are collected before a former replica or fallback has cleaned up.
     GcBesideFormer: Scenario("copies::a_key_is_deleted_beside_an_aborted_copy"),
     /// A former fallback reports that it has cleaned up while it keeps a hint.
@@ -527,10 +525,6 @@ torc_txn::planted_bugs! {
     ClearingUnpaced: Scenario("paced_groups::a_bucket_is_dropped_beside_busy_threads"),
     /// After one long stall the budget grows back as slowly as after many.
     StallNotMadeUp: Scenario("pacing::a_node_stalls_once"),
-    /// A move takes no care of the clients of a source that names no rate.
-    OldSourceNotSpared: Scenario("pacing::a_move_comes_from_the_previous_release"),
-    /// A listing asks for summaries although not all members know them.
-    UpkeepAssumed: OldRun("available"),
     /// A former replica removes siblings without noting which of its dots they had.
     ClearedDotsForgotten: Scenario("copies::a_former_replica_returns_and_stamps"),
     /// A pull is answered without the records that the asking node lacks.

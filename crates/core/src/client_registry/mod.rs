@@ -32,7 +32,7 @@ const CHANGE_BYTES: usize = 64;
 /// How often a node sends its latest version to its peers, in milliseconds.
 const HEARTBEAT_MS: u64 = 5_000;
 /// An unanswered request for a page is repeated after this many milliseconds. The pause doubles each time, up to the
-/// heartbeat interval, since a node of an older release never answers.
+/// heartbeat interval.
 const ASK_AGAIN_MS: u64 = 250;
 
 /// This node's table, and how far it has followed those of its peers.

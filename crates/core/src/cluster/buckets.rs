@@ -27,12 +27,12 @@ pub enum Flaw {
     /// The name has to be usable in paths.
     #[error("a bucket's name has 1 to 64 of a-z, 0-9, '_' and '-'")]
     Name,
-    /// A member of an older release would refuse the name.
-    #[error("the buckets db.2 to db.15 can be used once all nodes are upgraded")]
+    /// The cluster state still lists a member with a release before 0.5.0.
+    #[error(
+        "this change needs all members to have started on this release; start or remove those that `torc cluster \
+         status` shows as down"
+    )]
     NotUpgraded,
-    /// A member of an older release would refuse the bucket of DynamoDB's tables.
-    #[error("DynamoDB's tables can be used once all nodes are upgraded")]
-    PoolNotUpgraded,
     /// The bucket of DynamoDB's tables was to be dropped, mapped to a Redis database, or given other settings.
     #[error(
         "the bucket '{TABLES_BUCKET}' holds all of DynamoDB's tables, and only its copies, groups and \
@@ -70,15 +70,6 @@ pub enum Flaw {
          this bucket a 'ttl'"
     )]
     OnlyConsistent,
-    /// A member of an older release could not read the setting.
-    #[error("sizes of buckets and keyspace notifications can be set once all nodes are upgraded")]
-    KeyspaceNotUpgraded,
-    /// A member of an older release could not read the setting.
-    #[error("buckets can have 'groups' once all nodes are upgraded")]
-    SplitsNotUpgraded,
-    /// A member of an older release would apply the whole bucket's size limit to each of its groups.
-    #[error("a bucket with 'groups' can have 'bytes_max' or 'eviction' once all nodes are upgraded")]
-    SplitSizeNotUpgraded,
     /// An available bucket was to be split.
     #[error(
         "only a consistent bucket can have 'groups': set 'mode' to consistent, or leave 'groups' out. An available \
@@ -91,15 +82,6 @@ pub enum Flaw {
          available bucket has no groups, so leave it out"
     )]
     OrderOnlyConsistent,
-    /// A member of an older release could not read the setting.
-    #[error("buckets can have the 'pipeline_order' key once all nodes are upgraded")]
-    OrderNotUpgraded,
-    /// A member of an older release could not read the setting.
-    #[error("buckets can have the 'conflict' merge once all nodes are upgraded")]
-    MergeNotUpgraded,
-    /// A member of an older release could not read the setting.
-    #[error("buckets can have the 'api' etcd once all nodes are upgraded")]
-    EtcdNotUpgraded,
     /// A bucket with etcd's API was to be available.
     #[error("only a consistent bucket can have the 'api' etcd; set 'mode' to consistent")]
     EtcdOnlyConsistent,
@@ -129,29 +111,6 @@ pub enum Flaw {
     /// There would be more than `PLACEMENTS_MAX` placements.
     #[error("a cluster can have {PLACEMENTS_MAX} placements; create the bucket with the same copies as another one")]
     TooManyPlacements,
-    /// Release 0.4.0 could not read the setting.
-    #[error(
-        "the 'ttl_for' all needs release 0.5.0 in force; upgrade all nodes, and end a hold with `torc cluster upgrade \
-         finalize`"
-    )]
-    TtlForNotUpgraded,
-    /// Release 0.4.0 could not read the setting.
-    #[error(
-        "'requests_max', and 'bytes_max' for an available bucket, an etcd bucket or a table, need release 0.5.0 in \
-         force; upgrade all nodes, and end a hold with `torc cluster upgrade finalize`"
-    )]
-    QuotaNotUpgraded,
-    /// Release 0.4.0 could not read the setting.
-    #[error(
-        "'history' needs release 0.5.0 in force; upgrade all nodes, and end a hold with `torc cluster upgrade finalize`"
-    )]
-    HistoryNotUpgraded,
-    /// Release 0.4.0 could not read the setting.
-    #[error(
-        "'script_seconds_max' needs release 0.5.0 in force; upgrade all nodes, and end a hold with `torc cluster \
-         upgrade finalize`"
-    )]
-    ScriptTimeNotUpgraded,
     /// Release 0.5.0 could not read the setting.
     #[error(
         "'strict' needs release 0.6.0 in force; upgrade all nodes, and end a hold with `torc cluster upgrade finalize`"
@@ -372,34 +331,25 @@ impl Cluster {
         matches!(wanted, Wanted::Copies(_)) || wanted.placed(&self.holders()) == wanted.copies()
     }
 
-    /// Checks that all members can read the bucket's settings.
+    /// Checks that the cluster has the features that the bucket's settings need.
     fn check_features(&self, bucket: &Bucket) -> Result<(), Flaw> {
-        if bucket.size != Size::default() && !self.has_feature(features::KEYSPACE) {
-            return Err(Flaw::KeyspaceNotUpgraded);
-        }
-        if bucket.size != Size::default() && bucket.groups > 0 && !self.has_feature(features::SPLIT_RECOVERY) {
-            return Err(Flaw::SplitSizeNotUpgraded);
-        }
-        if bucket.pipeline_order == PipelineOrder::Key && !self.has_feature(features::SPLIT_RECOVERY) {
-            return Err(Flaw::OrderNotUpgraded);
-        }
-        if bucket.conflict == Conflict::Merge && !self.has_feature(features::MERGING) {
-            return Err(Flaw::MergeNotUpgraded);
-        }
-        if bucket.api == Api::Etcd && !self.has_feature(features::ETCD) {
-            return Err(Flaw::EtcdNotUpgraded);
-        }
-        if bucket.ttl_for == TtlFor::All && !self.has_feature(features::RELEASE_0_5) {
-            return Err(Flaw::TtlForNotUpgraded);
-        }
-        if bucket.history_seconds.is_some() && !self.has_feature(features::RELEASE_0_5) {
-            return Err(Flaw::HistoryNotUpgraded);
-        }
-        if bucket.script_seconds_max.is_some() && !self.has_feature(features::RELEASE_0_5) {
-            return Err(Flaw::ScriptTimeNotUpgraded);
-        }
-        if bucket.has_new_quota() && !self.has_feature(features::RELEASE_0_5) {
-            return Err(Flaw::QuotaNotUpgraded);
+        let has_size = bucket.size != Size::default();
+        let needs = [
+            (has_size, features::KEYSPACE),
+            (has_size && bucket.groups > 0, features::SPLIT_RECOVERY),
+            (bucket.pipeline_order == PipelineOrder::Key, features::SPLIT_RECOVERY),
+            (bucket.conflict == Conflict::Merge, features::MERGING),
+            (bucket.api == Api::Etcd, features::ETCD),
+            (bucket.ttl_for == TtlFor::All, features::RELEASE_0_5),
+            (bucket.history_seconds.is_some(), features::RELEASE_0_5),
+            (bucket.script_seconds_max.is_some(), features::RELEASE_0_5),
+            (bucket.has_new_quota(), features::RELEASE_0_5),
+        ];
+        if needs
+            .iter()
+            .any(|&(is_needed, feature)| is_needed && !self.has_feature(feature))
+        {
+            return Err(Flaw::NotUpgraded);
         }
         if bucket.strict && !self.has_feature(features::RELEASE_0_6) {
             return Err(Flaw::StrictNotUpgraded);
@@ -409,7 +359,7 @@ impl Cluster {
 
     pub(super) fn set_events(&mut self, events: u16) -> Result<Answer, Refusal> {
         if !self.has_feature(features::KEYSPACE) {
-            return Err(Flaw::KeyspaceNotUpgraded.into());
+            return Err(Flaw::NotUpgraded.into());
         }
         self.events = events;
         Ok(Answer::Done)
@@ -445,10 +395,10 @@ impl Cluster {
             return Err(Flaw::NotUpgraded.into());
         }
         if *bucket.name == *TABLES_BUCKET && !self.has_feature(features::TABLES) {
-            return Err(Flaw::PoolNotUpgraded.into());
+            return Err(Flaw::NotUpgraded.into());
         }
         if bucket.groups > 0 && !self.has_feature(features::SPLITS) {
-            return Err(Flaw::SplitsNotUpgraded.into());
+            return Err(Flaw::NotUpgraded.into());
         }
         if self.bucket_named(&bucket.name).is_some() && !bucket.is_hidden {
             return Err(Refusal::NameTaken);

@@ -12,8 +12,8 @@ use crate::base::id::{BucketId, GroupId, NodeId, PartitionId};
 use crate::base::packed::{Packed, enums, from_bytes, structs, to_bytes};
 use crate::cluster::ring::Wanted;
 use crate::cluster::{
-    Change, Cluster, Command, Copies, Course, GroupDescriptor, Member, Obstacle, Part, PartId, Phase, Placement,
-    PlacementId, SlotGroup, Stage, Step,
+    Change, Cluster, Command, Copies, Course, GroupDescriptor, Member, NextHold, Obstacle, Part, PartId, Phase,
+    Placement, PlacementId, SlotGroup, Stage, Step,
 };
 use crate::model::bucket::{
     Api, Bucket, Conflict, Durability, Eviction, Mode, PipelineOrder, Quota, Size, StorageClass, TtlFor,
@@ -22,9 +22,9 @@ use crate::model::quorum::QuorumSize;
 use crate::raft::MemberId;
 
 const COMMAND_VERSION: u8 = 1;
-const CLUSTER_VERSION: u8 = 6;
-/// The bytes of the fields that versions 2 to 6 have added at the end of a cluster. An empty field is one zero.
-const ADDED_BYTES: [usize; 5] = [2, 1, 1, 1, 1];
+const CLUSTER_VERSION: u8 = 7;
+/// The bytes of the fields that versions 2 to 7 have added at the end of a cluster. An empty field is one zero.
+const ADDED_BYTES: [usize; 6] = [2, 1, 1, 1, 1, 1];
 /// Added to the id of a bucket with a size limit or an eviction policy. Both follow its other settings.
 const WITH_SIZE: u64 = 1 << 32;
 /// Added to the id of a bucket that is restored from a backup. Its `restore` and `is_hidden` follow the size.
@@ -64,11 +64,12 @@ impl Command {
 }
 
 impl Cluster {
-    /// Encodes the state in the oldest version that can hold it. Nodes of the last release can read version 2.
+    /// Encodes the state in the oldest version that can hold it.
     #[must_use]
     pub fn to_bytes(&self) -> Bytes {
         let version = match (self.events, self.is_secured()) {
-            _ if !self.slot_groups.is_empty() => CLUSTER_VERSION,
+            _ if self.next_hold.is_some() => CLUSTER_VERSION,
+            _ if !self.slot_groups.is_empty() => 6,
             _ if self.backups.is_some() => 5,
             (0, false) => 2,
             (0, true) => 3,
@@ -287,8 +288,9 @@ structs! {
     Course { phase last_settled_node capacities_before }
     Cluster {
         id epoch decided partitions members last_node dcs features buckets last_bucket placements last_placement course
-        databases descriptors access events backups slot_groups
+        databases descriptors access events backups slot_groups next_hold
     }
+    NextHold { feature since_ms is_ended }
 }
 
 enums! {
@@ -315,6 +317,7 @@ enums! {
         20 SplitDone { 0 group }
         21 ReassignSplit { child child avoided avoided }
         22 Reconcile { after after state state }
+        23 SetNextHold { expected expected hold hold }
     }
     Step {
         1 Join { source source target target }
@@ -375,6 +378,27 @@ mod tests {
         let after = 7;
         let state = Bytes::from_static(b"s");
         assert_eq!(Command::Reconcile { after, state }.to_bytes()[..], [1, 22, 7, 1, b's']);
+    }
+
+    #[test]
+    fn the_hold_of_a_later_upgrade_has_these_bytes_for_ever() {
+        let hold = Some(NextHold {
+            feature: 4,
+            since_ms: 5,
+            is_ended: true,
+        });
+        let command = Command::SetNextHold { expected: 0, hold };
+        assert_eq!(command.to_bytes()[..], [1, 23, 0, 1, 4, 5, 1]);
+        let mut cluster = Cluster::new(16);
+        assert!(
+            cluster.apply(1, command.clone()).is_err(),
+            "the previous release would drop it"
+        );
+        cluster.features = crate::base::features::ALL;
+        cluster.apply(1, command).expect("it is stored");
+        let bytes = cluster.to_bytes();
+        assert!(bytes.starts_with(&[7]) && bytes.ends_with(&[1, 4, 5, 1]));
+        assert_eq!(Cluster::from_bytes(&bytes), Some(cluster));
     }
 
     #[test]

@@ -141,6 +141,11 @@ pub enum Command {
     SplitDone(GroupId),
     /// Replaces `child`, the not yet founded new group of a split, by one that has no replica on the `avoided` nodes.
     ReassignSplit { child: GroupId, avoided: Vec<NodeId> },
+    /// Stores or removes the hold of the upgrade to a later release, whose nodes propose this.
+    SetNextHold {
+        expected: u64,
+        hold: Option<super::NextHold>,
+    },
     /// The nodes' states have diverged, and all take the leader's (`metadata/divergence.rs`).
     Reconcile {
         /// The entry that the state reflects. The command is refused unless it is the very next entry.

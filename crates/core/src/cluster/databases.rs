@@ -151,7 +151,7 @@ mod tests {
         assert_eq!(create(&mut cluster, "more"), Err(Flaw::TooMany.into()));
     }
 
-    /// A node of release 0.2 would refuse the name, and so its state would diverge.
+    /// A replay of an old log must refuse what was refused then.
     #[test]
     fn there_are_none_until_all_members_have_the_feature() {
         let mut cluster = founded(0, Bucket::initial());

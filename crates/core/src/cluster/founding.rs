@@ -37,7 +37,7 @@ impl Cluster {
         let features = members.iter().map(|member| member.features);
         cluster.features = features.reduce(|all, one| all & one).unwrap_or(0);
         for member in members {
-            cluster.add_member(cluster.readable(member));
+            cluster.add_member(member);
         }
         cluster.mark_settled();
         for bucket in buckets {

@@ -1,13 +1,9 @@
 //! Machines: members that fail together, because they run on one computer. `ring/spread.rs` and `voters.rs` keep
 //! replicas and voters apart by them.
-//!
-//! Release 0.3.0 can't read a member that names a machine. So the cluster state holds none before all members have
-//! [`features::UPKEEP`]. Then each node describes itself anew, and the planner moves the replicas apart.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::base::features;
 use crate::base::id::NodeId;
 use crate::cluster::{Cluster, Member, Part, Replicas};
 
@@ -69,13 +65,5 @@ impl Cluster {
             }
         }
         crowded
-    }
-
-    /// A member as all others can read it: without its machine, while one of them is too old for that.
-    pub(super) fn readable(&self, mut member: Member) -> Member {
-        if !self.has_feature(features::UPKEEP) {
-            member.machine = None;
-        }
-        member
     }
 }

@@ -131,7 +131,7 @@ impl Cluster {
             Some(id) if self.members[&id].address == member.address || active(Mutant::NameTaken) => Arrival::Known(id),
             Some(_) => Arrival::Refused(Refusal::NameTaken),
             None if self.members.len().max(self.dcs.len()) >= CLUSTER_MEMBERS_MAX => Arrival::Refused(Refusal::Invalid),
-            None => Arrival::New(Command::Join(NodeId(self.last_node + 1), self.readable(member.clone()))),
+            None => Arrival::New(Command::Join(NodeId(self.last_node + 1), member.clone())),
         }
     }
 
@@ -172,19 +172,20 @@ impl Cluster {
     /// setting `upgrade_hold`.
     #[must_use]
     pub fn own_proposal(&self, id: NodeId, own: &Member, upgrade_hold: bool, now: Wall) -> Option<Command> {
-        let description = self.to_describe(id, own, upgrade_hold);
-        description.or_else(|| self.to_maintain_marker(upgrade_hold, now))
+        let proposal = self.to_end_earlier_hold();
+        let proposal = proposal.or_else(|| self.to_describe(id, own, upgrade_hold));
+        proposal.or_else(|| self.to_maintain_marker(upgrade_hold, now))
     }
 
     /// What a node proposes if the cluster knows it by another address, machine or release.
     pub(crate) fn to_describe(&self, id: NodeId, own: &Member, upgrade_hold: bool) -> Option<Command> {
         let known = self.member(id).filter(|known| !known.is_gone)?;
-        let mut member = self.readable(Member {
+        let mut member = Member {
             address: own.address.clone(),
             machine: own.machine.clone(),
             features: own.features,
             ..known.clone()
-        });
+        };
         if matches!(self.upgrade(upgrade_hold), Upgrade::Held { .. }) && !active(Mutant::HoldIgnored) {
             member = member.held();
         }

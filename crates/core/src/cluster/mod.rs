@@ -50,7 +50,7 @@ use std::sync::Arc;
 use crate::access::Access;
 use crate::base::id::{BucketId, GroupId, NodeId};
 use crate::cluster::phase::Course;
-use crate::model::bucket::{Bucket, Databases};
+use crate::model::bucket::{Bucket, Databases, RESERVED_IDS};
 
 pub use crate::cluster::bucket_history::{BucketHistory, NameUse};
 pub use crate::cluster::buckets::{Flaw, check_etcd};
@@ -72,7 +72,9 @@ pub use crate::cluster::securing::{LinkSecurity, Unready};
 pub use crate::cluster::snapshot::Snapshot;
 pub(crate) use crate::cluster::snapshot::drawn_member_id;
 pub use crate::cluster::splits::SlotGroup;
-pub use crate::cluster::upgrade::{UPGRADE_MARKER, Upgrade, UpgradeStep, has_upgrade_marker_form, upgrade_marker};
+pub use crate::cluster::upgrade::{
+    NextHold, UPGRADE_MARKER, Upgrade, UpgradeStep, has_upgrade_marker_form, upgrade_marker,
+};
 pub use crate::cluster::voters::voters_wanted;
 
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -110,6 +112,7 @@ pub struct Cluster {
     backups: Option<Box<backups::Backups>>,
     /// The groups of split buckets, which are consistent buckets that are spread over several Raft groups.
     slot_groups: BTreeMap<GroupId, SlotGroup>,
+    next_hold: Option<NextHold>,
 }
 
 impl Cluster {
@@ -149,6 +152,12 @@ impl Cluster {
     #[must_use]
     pub fn epoch(&self) -> u64 {
         self.epoch
+    }
+
+    /// True if the bucket's id is yet to be given out, so that this state is too old to know it.
+    #[must_use]
+    pub(crate) fn precedes(&self, bucket: BucketId) -> bool {
+        (self.last_bucket + 1..RESERVED_IDS).contains(&bucket.0)
     }
 
     /// Applies the command of the entry with this index. A refused command changes nothing.
@@ -230,6 +239,10 @@ impl Cluster {
             Command::SetEvents { expected, events } => {
                 self.expect(expected)?;
                 self.set_events(events)
+            }
+            Command::SetNextHold { expected, hold } => {
+                self.expect(expected)?;
+                self.set_next_hold(hold)
             }
             Command::Plan { expected, goals } => self.plan(index, expected, goals),
             Command::CallOff { expected } => {

@@ -5,7 +5,6 @@
 //! logical clock that runs faster than buckets are written. Restores, rescues and loads make revisions jump past it.
 //! The cluster state shows these jumps while their bucket exists, and each node sets its clock forward by them.
 
-use crate::base::features;
 use crate::base::time::Wall;
 use crate::cluster::{BucketHistory, Cluster, NameUse};
 use crate::model::bucket::{Bucket, Mode};
@@ -63,9 +62,7 @@ impl RevisionClock {
     pub fn stamp(self, bucket: &mut Bucket, names: &BucketHistory, cluster: &Cluster, now: Wall) {
         let name = &bucket.name;
         let is_first = names.use_of(name, cluster) == NameUse::Never || cluster.unused_named(name).is_some();
-        // A leader of 0.4.0 ignores the base. Revisions that a newer leader has answered would fall, and watches from
-        // them would miss all events.
-        if bucket.mode == Mode::Consistent && !is_first && cluster.has_feature(features::RELEASE_0_5) {
+        if bucket.mode == Mode::Consistent && !is_first {
             let base = self.base_for(bucket, cluster, now).max(bucket.base_revision());
             bucket.set_base_revision(base);
         }
@@ -101,6 +98,7 @@ fn by_date(date: Wall) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::base::features;
     use crate::base::id::{BucketId, GroupId, NodeId};
     use crate::base::random::Random;
     use crate::cluster::ring::Wanted;
@@ -232,14 +230,6 @@ mod tests {
             assert!(fixture.create() < 1 << 53);
             fixture.drop_bucket();
         }
-    }
-
-    #[test]
-    fn no_bucket_gets_a_base_that_a_leader_of_the_previous_release_would_ignore() {
-        let mut fixture = Fixture::with_features(features::OF_0_4);
-        fixture.create();
-        fixture.drop_bucket();
-        assert_eq!(fixture.create(), 0);
     }
 
     #[test]

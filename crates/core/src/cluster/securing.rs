@@ -35,8 +35,6 @@ impl LinkSecurity {
 pub enum Unready {
     #[error("there is no link to it; start it, or remove it from the cluster")]
     Away,
-    #[error("its release is too old; upgrade it")]
-    TooOld,
     #[error("its link is not encrypted; give it the cluster's `token_file`, and restart it")]
     PlainLink,
     #[error("it still takes plain links; remove `plain_peers` from its `allow`, and restart it")]
@@ -69,10 +67,9 @@ impl Cluster {
     ) -> impl Iterator<Item = (NodeId, Result<(), Unready>)> {
         self.members()
             .filter(|(_, member)| !member.is_gone)
-            .map(move |(id, member)| {
+            .map(move |(id, _)| {
                 let readiness = match link_to(id) {
                     None => Err(Unready::Away),
-                    Some(_) if member.features & features::ACCESS == 0 => Err(Unready::TooOld),
                     Some(link) if !link.is_tls => Err(Unready::PlainLink),
                     Some(link) if !link.is_tls_only && !active(Mutant::SecuredTooSoon) => Err(Unready::TakesPlain),
                     Some(_) => Ok(()),

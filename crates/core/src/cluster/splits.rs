@@ -11,7 +11,6 @@ use std::collections::BTreeMap;
 
 use torc_txn::slots::{SLOTS, SlotRange};
 
-use crate::base::features;
 use crate::base::id::{BucketId, GroupId, NodeId, PartitionId};
 use crate::base::limits::GROUPS_MAX;
 use crate::base::mutants::{Mutant, active};
@@ -192,7 +191,7 @@ impl Cluster {
             self.emptiest_partition(bucket, parent, first, &avoided).is_some()
         };
         let (_, child, _) = waiting.find(has_way_out)?;
-        (self.has_feature(features::SPLIT_RECOVERY)).then_some(Command::ReassignSplit { child, avoided })
+        Some(Command::ReassignSplit { child, avoided })
     }
 
     /// Replaces a child by one on other nodes. That is safe before the child is founded (has its first voters): it has
@@ -286,6 +285,7 @@ impl Cluster {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::base::features;
     use crate::base::time::Time;
     use crate::cluster::ring::Wanted;
     use crate::cluster::{Conditions, Flaw, LivenessView, Member, Planner, PlannerTask, RingPlan};
@@ -452,9 +452,7 @@ mod tests {
     }
 
     #[test]
-    fn a_split_waits_if_no_other_nodes_could_take_it_or_one_could_not_read_the_command() {
-        let (cluster, _, replicas) = splitting(5, features::ALL & !features::SPLIT_RECOVERY);
-        assert_eq!(planned(&cluster, &replicas[..1], 10_000), None);
+    fn a_split_waits_if_no_other_nodes_could_take_it() {
         let (mut cluster, child, avoided) = splitting(3, features::ALL);
         assert_eq!(planned(&cluster, &avoided[..1], 10_000), None);
         let before = cluster.clone();
@@ -462,10 +460,10 @@ mod tests {
         assert_eq!((refused, cluster), (Err(Refusal::TooFewNodes), before));
     }
 
-    /// A node of release 0.2 could not read the cluster's state.
+    /// A replay of an old log must refuse what was refused then.
     #[test]
     fn there_is_none_until_all_members_have_the_feature() {
         let refusal = created(3, features::ALL & !features::SPLITS, 1).unwrap_err();
-        assert_eq!(refusal, Flaw::SplitsNotUpgraded.into());
+        assert_eq!(refusal, Flaw::NotUpgraded.into());
     }
 }

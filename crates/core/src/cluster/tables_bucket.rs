@@ -51,7 +51,7 @@ impl Cluster {
     /// nothing in the split one.
     pub(super) fn may_split_tables_bucket(&self) -> Result<(), Flaw> {
         match &self.backups().job {
-            _ if !self.has_feature(features::SPLITS) => Err(Flaw::SplitsNotUpgraded),
+            _ if !self.has_feature(features::SPLITS) => Err(Flaw::NotUpgraded),
             Some(job) if job.kind == JobKind::Backup => Err(Flaw::PoolInBackup),
             _ => Ok(()),
         }
@@ -129,12 +129,12 @@ mod tests {
         );
     }
 
-    /// A node of release 0.2 would refuse the name, and so its state would diverge.
+    /// A replay of an old log must refuse what was refused then.
     #[test]
     fn there_is_none_until_all_members_have_the_feature() {
         let mut cluster = founded(features::ALL & !features::TABLES, Bucket::initial());
         assert_eq!(cluster.catalog().tables_bucket(), None);
         let created = apply(&mut cluster, |it| it.to_create(tables_bucket(3), Wanted::Copies(3)));
-        assert_eq!(created, Err(Flaw::PoolNotUpgraded.into()));
+        assert_eq!(created, Err(Flaw::NotUpgraded.into()));
     }
 }

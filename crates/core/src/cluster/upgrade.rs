@@ -11,12 +11,12 @@ use crate::base::id::{BucketId, NodeId};
 use crate::base::limits::TTL_SECONDS_MAX;
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Wall;
-use crate::cluster::{Cluster, Command, Member};
+use crate::cluster::{Answer, Cluster, Command, Member, Refusal};
 use crate::model::bucket::Bucket;
 
 /// The name of the bucket that records a hold. It names the release, so that no hold affects a later upgrade.
 pub const UPGRADE_MARKER: &str = "upgrade-hold-0-6";
-/// The marker of the upgrade to 0.5.0, which backups and exports of 0.4.0 may contain.
+/// The marker of the upgrade to 0.5.0, which old clusters, backups and exports may contain.
 const MARKER_OF_0_5: &str = "upgrade-hold-0-5";
 
 /// The marker's `value_bytes_max` while the upgrade is held.
@@ -47,6 +47,16 @@ pub enum Upgrade {
     },
     /// This release's features are in force, and older nodes are refused.
     Final,
+}
+
+/// The hold of the upgrade to a later release. This release only keeps it, so that the later one needs no marker.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct NextHold {
+    /// The feature that stays off.
+    pub feature: u64,
+    pub since_ms: u64,
+    /// An operator has ended the hold, which overrides the nodes' setting `upgrade_hold`.
+    pub is_ended: bool,
 }
 
 /// The next command of an operator's order to hold or to finalize.
@@ -152,6 +162,32 @@ impl Cluster {
             ..upgrade_marker(now)
         };
         self.upgrade_step(Some(self.to_store_marker(ended)))
+    }
+
+    /// True if the upgrade to the previous release has become final, so that its nodes may serve beside this one.
+    #[must_use]
+    pub fn allows_rolling_upgrade(&self) -> bool {
+        self.has_feature(features::RELEASE_0_5)
+    }
+
+    /// Ends a hold that led back to the release before the previous one, which can't open this node's data any more.
+    #[must_use]
+    pub fn to_end_earlier_hold(&self) -> Option<Command> {
+        let marker = self.bucket_named(MARKER_OF_0_5)?;
+        let is_marker = match marker.value_bytes_max {
+            HELD => !self.allows_rolling_upgrade(),
+            other => other == ENDED,
+        };
+        is_marker.then_some(Command::Drop(marker.id))
+    }
+
+    /// Stores or removes the hold of a later release's upgrade.
+    pub(super) fn set_next_hold(&mut self, hold: Option<NextHold>) -> Result<Answer, Refusal> {
+        if !self.has_feature(features::RELEASE_0_6) {
+            return Err(Refusal::TooOld);
+        }
+        self.next_hold = hold;
+        Ok(Answer::Done)
     }
 
     /// What a node proposes unasked: the marker that its setting calls for, or the drop of an ended marker.

@@ -7,9 +7,7 @@
 
 use torc_txn::limits::JobLimits;
 
-use crate::base::features;
 use crate::base::limits::{GROUP_LOG_BYTES_MAX, GROUP_MEMORY_PARTS};
-use crate::cluster::Cluster;
 
 /// A group holds very little if it holds less than a limit divided by this.
 const LITTLE_PARTS: u64 = 64;
@@ -41,8 +39,8 @@ impl Budget {
     /// How large a job may be at this node. A large job briefly takes several times its size in memory, which a small
     /// node lacks.
     #[must_use]
-    pub fn job_limits(&self, cluster: &Cluster) -> JobLimits {
-        if cluster.has_feature(features::LARGE_JOBS) && self.backlog >= GROUP_LOG_BYTES_MAX {
+    pub fn job_limits(&self) -> JobLimits {
+        if self.backlog >= GROUP_LOG_BYTES_MAX {
             JobLimits::LARGE
         } else {
             JobLimits::SMALL

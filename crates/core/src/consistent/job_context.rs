@@ -3,12 +3,11 @@
 //! command set in which it is written, such as Redis's or DynamoDB's. The context also says whether the disk is full.
 
 use torc_txn::slots::SlotRange;
-use torc_txn::{Asker, Database, JobContext, JobLimits, Languages, Release, Split};
+use torc_txn::{Asker, Database, JobContext, JobLimits, Languages, Split};
 
 use crate::base::features;
 use crate::base::id::{BucketId, GroupId};
 use crate::base::mutants::{Mutant, active};
-use crate::cluster::Cluster;
 use crate::consistent::full_disk;
 use crate::consistent::raft_log::RaftLog;
 use crate::model::bucket::{TABLES_BUCKET_ID, language_of};
@@ -32,7 +31,7 @@ pub(crate) fn database_of(raft_log: &RaftLog, languages: &Languages, site: &Site
 pub(crate) fn job_context(raft_log: &RaftLog, site: &mut Site) -> Option<JobContext> {
     let cluster = site.routing.ring().cluster();
     let revision_min = cluster.descriptor(raft_log.group)?.revision_min();
-    let limits = raft_log.share.budget.job_limits(cluster);
+    let limits = raft_log.share.budget.job_limits();
     let mapped = cluster.slot_group(raft_log.group).copied();
     let mut context = bucket_context(mapped.map_or(raft_log.bucket(), |group| group.bucket), limits, site)?;
     context.revision_min = revision_min;
@@ -63,11 +62,12 @@ pub(crate) fn bucket_context(bucket: BucketId, limits: JobLimits, site: &mut Sit
     } else {
         site.catalog.databases_of(bucket)
     };
-    let mut context = JobContext {
+    Some(JobContext {
         size: bucket.size,
         events: if databases == 0 { 0 } else { site.catalog.events() },
         databases,
         time_ms: 0,
+        outage_ms: 0,
         wall_ms: site.cluster_wall().0,
         is_wall_clock_skewed: site.is_cluster_wall_disputed(),
         seed: site.random.next_u64(),
@@ -88,23 +88,6 @@ pub(crate) fn bucket_context(bucket: BucketId, limits: JobLimits, site: &mut Sit
             salt: cluster.salt_of(bucket.id),
             slots: SlotRange::default(),
         }),
-        ..JobContext::default()
-    };
-    context.set_release(oldest_release(cluster));
-    Some(context)
-}
-
-/// The features of a release come on together, so one of them stands for all.
-fn oldest_release(cluster: &Cluster) -> Release {
-    if cluster.has_feature(features::RELEASE_0_6) {
-        Release::V0_6
-    } else if cluster.has_feature(features::RELEASE_0_5) {
-        Release::V0_5
-    } else if cluster.has_feature(features::RELEASE_0_4) {
-        Release::V0_4
-    } else if cluster.has_feature(features::FEED) {
-        Release::V0_3
-    } else {
-        Release::V0_2
-    }
+        has_release_0_6: cluster.has_feature(features::RELEASE_0_6),
+    })
 }

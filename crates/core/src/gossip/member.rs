@@ -72,7 +72,7 @@ pub struct Usage {
     pub free_bytes: u64,
     /// How fast it has lately received partitions that move.
     pub copied_bytes_per_second: u64,
-    /// When its transfers will end, in seconds, if it can tell. Release 0.3.0 can't decode this.
+    /// When its transfers will end, in seconds, if it can tell.
     pub transfers_seconds_left: Option<u64>,
     /// The member is ready to serve, and is not about to stop.
     pub is_ready: bool,

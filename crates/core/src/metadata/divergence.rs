@@ -5,7 +5,6 @@
 
 use twox_hash::XxHash3_64;
 
-use crate::base::features;
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
 use crate::cluster::Command;
@@ -55,6 +54,6 @@ impl Divergence {
         self.next_reconcile_at = now.plus_ms(RECONCILE_MS);
         site.notice(Notice::Diverged { bucket: None });
         let state = log.cluster().to_bytes();
-        (log.cluster().has_feature(features::UPKEEP)).then_some(Command::Reconcile { after, state })
+        Some(Command::Reconcile { after, state })
     }
 }

@@ -224,7 +224,7 @@ impl Bucket {
         all.filter(|(_, quota)| *quota != Quota::default())
     }
 
-    /// True if the bucket has a quota that release 0.4.0 does not know.
+    /// True if the bucket has a quota that came with release 0.5.0.
     #[must_use]
     pub fn has_new_quota(&self) -> bool {
         let had_no_size = self.mode == Mode::Available || self.api == Api::Etcd;
@@ -475,8 +475,7 @@ impl Catalog {
         self.by_name.get(name).and_then(|id| self.bucket(*id))
     }
 
-    /// The tables' bucket, also before its first use; `None` until all nodes have
-    /// [`TABLES`](crate::base::features::TABLES).
+    /// The tables' bucket, also before its first use; `None` until all members of an old cluster are upgraded.
     #[must_use]
     pub fn tables_bucket(&self) -> Option<&Arc<Bucket>> {
         self.bucket(TABLES_BUCKET_ID)

@@ -26,7 +26,7 @@ pub enum ReadWant {
         bytes_max: u32,
         /// Records without a clock above this are left out: the asker knows of a delete or a FLUSHDB that hides them.
         above: Hlc,
-        /// The answer is to be a summary with this detail. Needs [`crate::base::features::UPKEEP`].
+        /// The answer is to be a summary with this detail.
         summary: Option<Detail>,
     },
 }

@@ -182,9 +182,6 @@ pub struct Apply {
     pub entries: Vec<(u64, Bytes)>,
     /// How many records they write or remove.
     pub records: u64,
-    /// No release before 0.4.0 will open the store again, so it may refer to the entries in its log instead of
-    /// writing their records a second time.
-    pub may_refer: bool,
 }
 
 /// The Raft log that this node keeps as a member of a group. It is opaque to the store.
@@ -403,7 +400,7 @@ pub enum StoreReply {
     Record(Option<Arc<Record>>),
     /// The reply to `Scan`, `Summarize` and `HashRange`.
     Page(ScanPage),
-    /// The reply to `Commit`, `Apply`, `MarkLost`, `PutMeta`, `ChangeLog` and `Discard`: applied or durable, as was asked.
+    /// The reply to a write or a `Discard`: applied or durable, as was asked.
     Done,
     /// The reply to `ReadLog`: the entries, up to the first one that is gone.
     Entries(Vec<Bytes>),

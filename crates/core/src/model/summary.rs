@@ -162,8 +162,7 @@ impl<'a> Summarizer<'a> {
         self.take(name, outline.form, Some(outline.hash));
     }
 
-    /// The digest takes a long record by its Merkle hash, which its outline has. Release 0.4.0 takes all its bytes, so
-    /// its digest differs, and the coordinator merges the replicas' keys.
+    /// The digest takes a long record by its Merkle hash, which its outline has.
     fn take(&mut self, name: &[u8], stored: &[u8], mut hash: Option<u128>) {
         if self.skips(name) {
             return;

@@ -7,7 +7,6 @@ use torc_txn::Database;
 use torc_txn::names::PLACES;
 use torc_txn::slots::{SLOTS, SlotRange};
 
-use crate::base::features;
 use crate::base::id::{BucketId, GroupId, NodeId, PartitionId, Place};
 use crate::base::time::Time;
 use crate::model::bucket::{Api, Bucket, Mode, StorageClass, Stored, TABLES_BUCKET_ID, Tenant};
@@ -175,7 +174,7 @@ impl Node {
         let partitions = self.site.routing.partitions().count();
         let reports = self.quotas.report(held, partitions, self.site.now.time);
         let peers: Vec<NodeId> = self.site.peers.connected().collect();
-        if !peers.is_empty() && self.site.has_feature(features::RELEASE_0_5) {
+        if !peers.is_empty() {
             self.site.send(&peers, Message::Quotas(reports));
         }
     }

@@ -229,8 +229,7 @@ impl Node {
         part.map_or(&[], |part| &part.replicas)
     }
 
-    /// The statuses of this node and its reachable peers. A peer of release 0.2 reports none, and would refuse ROLE and
-    /// CLUSTER.
+    /// The statuses of this node and its reachable peers. A peer that has reported none yet is left out.
     fn statuses(&self, registry: &RegistryReplication) -> Vec<(NodeId, Status)> {
         let of_peer = |node| Some((node, registry.status_of(node)?));
         let peers = self.site.peers.up().filter_map(of_peer);

@@ -2,7 +2,6 @@
 //! every timer that waits for the peer that its messages are on their way.
 
 use super::Node;
-use crate::base::features;
 use crate::base::id::NodeId;
 use crate::protocol::consistent::ConsistentMessage;
 use crate::protocol::message::Message;
@@ -19,11 +18,8 @@ impl Node {
         };
         self.gossip.on_direct(from, now);
         self.site.peers.record_lag(from, now);
-        // A leader that is not told of the lag steps down, so its followers must not wait for it.
-        if self.site.routing.ring().cluster().has_feature(features::SPLIT_RECOVERY) {
-            self.on_lag(from, Lag::Inbound { excuses_since });
-            self.site.send(&[from], Message::Consistent(ConsistentMessage::Lagging));
-        }
+        self.on_lag(from, Lag::Inbound { excuses_since });
+        self.site.send(&[from], Message::Consistent(ConsistentMessage::Lagging));
     }
 
     pub(super) fn on_lag(&mut self, node: NodeId, lag: Lag) {

@@ -2,7 +2,6 @@
 //! and the operator.
 
 use super::Node;
-use crate::base::features;
 use crate::base::id::NodeId;
 use crate::base::time::Time;
 use crate::cluster::LivenessView;
@@ -157,18 +156,13 @@ impl Node {
 
     /// The load that this node reports through gossip.
     pub(super) fn load(&self) -> Load {
-        let may_tell_time = self.ring().cluster().has_feature(features::UPKEEP);
         Load {
             operations: self.operations_in_flight() as u32,
             full: self.site.health.space != DiskSpace::Enough,
             slow: self.site.health.slow || self.site.out_of_service || self.is_leaving,
             usage: self.usage.map(|usage| Usage {
                 is_ready: usage.is_ready && !self.is_leaving,
-                transfers_seconds_left: if may_tell_time {
-                    self.backlog(Work::Transfers).seconds_left
-                } else {
-                    None
-                },
+                transfers_seconds_left: self.backlog(Work::Transfers).seconds_left,
                 ..usage
             }),
         }

@@ -72,10 +72,7 @@ impl Node {
             Message::Bundle(items) => items.into_iter().for_each(|item| self.on_foreign(from, item)),
             Message::Refused(message::Refused {
                 op: Some(op), attempt, ..
-            }) => match self.site.read_batches.take(from, op) {
-                Some(reads) => self.on_read_batch_refused(from, reads),
-                None => self.site.notify(op, Event::Refused(from, attempt, Refusal::WrongEpoch)),
-            },
+            }) => self.site.notify(op, Event::Refused(from, attempt, Refusal::WrongEpoch)),
             _ => {}
         }
     }
@@ -109,14 +106,6 @@ impl Node {
             Message::RelayWrite(write) => self.on_relay_write(from, write, cache),
             Message::RelayedWrite(coordinator, write) => self.on_relayed_write(coordinator, write, cache),
             Message::WriteReply(reply) => self.on_write_reply(from, reply),
-            Message::ReadBatch(batch) => self.on_read_batch(from, batch, cache),
-            Message::ReadBatchReply(reply) => {
-                if let Some(reads) = self.site.read_batches.take(from, reply.op) {
-                    self.on_copies(from, reads, &reply.copies);
-                }
-            }
-            Message::WriteBatch(batch) => self.on_write_batch(from, batch, cache),
-            Message::WriteBatchReply(ops) => self.on_write_batch_reply(from, ops),
             Message::Forward(forward) => self.on_forward(from, forward),
             Message::ForwardReply(reply) => self.site.notify(reply.op, Event::Forwarded(from, reply.outcome)),
             Message::Refused(refused) => {
@@ -189,18 +178,15 @@ impl Node {
         }
     }
 
-    /// Tells each operation that waits for an answer to the message that nothing was done.
+    /// Tells the operation that waits for an answer to the message that nothing was done.
     fn refuse_whole(&mut self, from: NodeId, message: &Message, reason: Refusal) {
-        for op in message.awaited_ops() {
+        if let Some(op) = message.awaited_op() {
             self.site.refuse(from, op, message.attempt(), reason);
         }
     }
 
     /// A peer has refused an operation's request, without effect.
     pub(super) fn on_refused(&mut self, from: NodeId, op: OpId, attempt: u16, reason: Refusal) {
-        if let Some(reads) = self.site.read_batches.take(from, op) {
-            return self.on_read_batch_refused(from, reads);
-        }
         if reason == Refusal::WrongEpoch {
             self.on_other_ring.insert(from);
         }

@@ -13,7 +13,6 @@ mod clients;
 mod comparisons;
 mod damage;
 mod lag;
-mod legacy_batches;
 mod liveness;
 mod messages;
 mod moves;

@@ -37,7 +37,6 @@ impl Node {
             | Message::RelayedWrite(..)
             | Message::Forward(_) => 1,
             Message::Compare(compare) => compare.reads.len() as u64,
-            Message::ReadBatch(batch) => batch.reads.len() as u64,
             _ => 0,
         };
         if let Some(bucket) = used_bucket(message) {

@@ -56,7 +56,7 @@ impl Node {
             return self.give(giving, StoreReply::Page(ScanPage::default()));
         }
         let own_rate = self.site.background.transfers.share();
-        let rate = bytes_per_second.map_or(own_rate, |rate| rate.min(own_rate));
+        let rate = bytes_per_second.min(own_rate);
         held.truncate(PULL_RECORDS_MAX as usize);
         let page = first_page(range, rate, &self.site);
         let token = self.site.ask_store(page.and_records_beyond(held));
@@ -101,7 +101,7 @@ impl Node {
             next: page.next,
             failed,
             has_clients: self.site.background.controller.has_clients(self.site.now.time),
-            bytes_per_second: Some(self.site.background.transfers.share()),
+            bytes_per_second: self.site.background.transfers.share(),
             generation: self.site.generation(giving.place.0, giving.place.1),
         };
         self.site.send(&[giving.to], Message::PullReply(reply));
@@ -151,7 +151,9 @@ impl Node {
         self.site.generations.retain(|place, _| ring.part(*place).is_some());
         for &(place, replica_state) in &boot.replica_states {
             let is_kept = self.site.bucket(place.1).is_some_and(|bucket| is_kept(&bucket, boot));
-            if replica_state == ReplicaState::Clearing || ring.part(place).is_none() {
+            if replica_state == ReplicaState::Complete && ring.cluster().precedes(place.1) {
+                // The bucket was not dropped: this node's cluster state has yet to reach its creation.
+            } else if replica_state == ReplicaState::Clearing || ring.part(place).is_none() {
                 self.clear_out(place);
             } else if is_kept || replica_state == ReplicaState::Outdated || !ring.is_replica(self.site.id, place) {
                 self.site.replica_states.set(place, Some(replica_state));

@@ -10,7 +10,6 @@
 use std::collections::BTreeMap;
 
 use crate::available::coordinator::Operation;
-use crate::base::features;
 use crate::base::id::{NodeId, OpId};
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
@@ -199,7 +198,7 @@ impl Node {
             self.site.lateness.measure(now);
         }
         let peers = Vec::from_iter(self.near_peers().take(PINGED_MAX));
-        if self.site.lateness.is_measuring() && peers.len() >= 2 && self.site.has_feature(features::RELEASE_0_5) {
+        if self.site.lateness.is_measuring() && peers.len() >= 2 {
             self.tell(&peers, StepAsideMessage::Ping { sent_at_us: now.0 });
         }
     }

@@ -47,8 +47,7 @@ pub enum RegistryMessage {
     Ask(Option<Bytes>),
     /// The reply to `Ask`.
     Page(Page),
-    /// Asks for the receiver's [`Room`], because the sender has bulk requests to pace. Needs
-    /// [`UPKEEP`](crate::base::features::UPKEEP).
+    /// Asks for the receiver's [`Room`], because the sender has bulk requests to pace.
     AskRoom,
     /// The reply to `AskRoom`.
     Room(Room),

@@ -23,10 +23,10 @@ pub enum ConsistentMessage {
     /// A channel, and a message for its subscribers, until the upgrade to 0.6.0 is final.
     Published(Bytes, Bytes),
     /// Tells the receiver that its link to the sender lags: bytes arrive, but recent messages wait behind older ones.
-    /// It concerns all groups. Needs [`SPLIT_RECOVERY`](crate::base::features::SPLIT_RECOVERY).
+    /// It concerns all groups.
     Lagging,
     /// The groups in which the sender is still quiescent, each with its era and last entry. Leaders tell their
-    /// followers, and followers their leaders. Needs [`UPKEEP`](crate::base::features::UPKEEP).
+    /// followers, and followers their leaders.
     Quiescent(Vec<(GroupId, u64, Position)>),
     /// A message for subscribers, with its number among those of the sender. Needs
     /// [`RELEASE_0_6`](crate::base::features::RELEASE_0_6), as does the next.

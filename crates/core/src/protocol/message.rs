@@ -25,7 +25,6 @@ use crate::model::storage::{Generation, Range, Space};
 use crate::model::summary::Summary;
 use crate::protocol::comparison::{Compare, CompareReply};
 use crate::protocol::consistent::ConsistentMessage;
-use crate::protocol::read_batch::{ReadBatch, ReadBatchReply};
 
 /// Whole records with their names.
 pub(crate) type Records = Vec<(RecordKey, Arc<Record>)>;
@@ -54,9 +53,6 @@ pub enum Message {
     CompareReply(CompareReply),
     /// Two or more short messages of clients' commands, all of one urgency.
     Bundle(Vec<Message>),
-    /// Asks a replica for several records, as far as it has them in memory. Bundles replace it from 0.5.0 on.
-    ReadBatch(ReadBatch),
-    ReadBatchReply(ReadBatchReply),
     /// Asks a replica to merge records.
     Write(WriteRecords),
     /// As `Write`, and the receiver passes it on to the other nodes of its `sessions`.
@@ -64,10 +60,6 @@ pub enum Message {
     /// A write of this coordinator, which the sender passes on. The receiver answers the coordinator.
     RelayedWrite(NodeId, WriteRecords),
     WriteReply(WriteReply),
-    /// Asks a replica to merge the records of several puts. Bundles replace it from 0.5.0 on.
-    WriteBatch(WriteBatch),
-    /// These writes of a batch have won at the replica, and are durable. Any other gets an answer of its own.
-    WriteBatchReply(Vec<OpId>),
     /// Forwards a command from a node that is no replica to one that is.
     Forward(Forward),
     ForwardReply(ForwardReply),
@@ -126,7 +118,6 @@ impl Message {
             | Self::Raft(..)
             | Self::Cluster(_)
             | Self::WriteReply(_)
-            | Self::WriteBatchReply(_)
             | Self::Refused(_) => Urgency::Control,
             Self::Consistent(message) => message.urgency(),
             Self::Bundle(items) => items.first().map_or(Urgency::Client, Self::urgency),
@@ -137,10 +128,7 @@ impl Message {
             | Self::Write(_)
             | Self::RelayWrite(_)
             | Self::RelayedWrite(..)
-            | Self::WriteBatch(_)
             | Self::ReadReply(_)
-            | Self::ReadBatch(_)
-            | Self::ReadBatchReply(_)
             | Self::Forward(_)
             | Self::ForwardReply(_)
             | Self::Presence(_) => Urgency::Client,
@@ -161,8 +149,6 @@ impl Message {
             | Self::Write(_)
             | Self::RelayWrite(_)
             | Self::RelayedWrite(..)
-            | Self::WriteBatch(_)
-            | Self::ReadBatch(_)
             | Self::Pull(_)
             | Self::AntiEntropy(_)
             | Self::TombstoneGc(_)
@@ -173,9 +159,7 @@ impl Message {
             | Self::CompareReply(_)
             | Self::Cluster(_)
             | Self::ReadReply(_)
-            | Self::ReadBatchReply(_)
             | Self::WriteReply(_)
-            | Self::WriteBatchReply(_)
             | Self::ForwardReply(_)
             | Self::Refused(_)
             | Self::Boot(_)
@@ -189,45 +173,18 @@ impl Message {
         }
     }
 
-    /// The operations that wait for an answer to this message: a refusal must reach each. `None` is a write for which
-    /// nobody waits. A bundle names none, since its items are refused one by one.
-    pub fn awaited_ops(&self) -> impl Iterator<Item = Option<OpId>> {
-        let mut batched: &[BatchedWrite] = &[];
-        let single = match self {
-            Self::WriteBatch(batch) => {
-                batched = &batch.writes;
-                None
-            }
+    /// The operation that waits for an answer to this request, and that a refusal must reach. `Some(None)` is a write
+    /// for which nobody waits. A bundle names none, since its items are refused one by one.
+    #[must_use]
+    pub fn awaited_op(&self) -> Option<Option<OpId>> {
+        match self {
             Self::Read(read) => Some(Some(read.op)),
             Self::Compare(compare) => Some(Some(compare.op)),
-            Self::ReadBatch(batch) => Some(Some(batch.op)),
             Self::Write(write) | Self::RelayWrite(write) => Some(write.op),
             Self::Forward(forward) => Some(Some(forward.op)),
             Self::Pull(pull) => Some(Some(pull.op)),
-            Self::ReadReply(_)
-            | Self::CompareReply(_)
-            | Self::RelayedWrite(..)
-            | Self::Bundle(_)
-            | Self::ReadBatchReply(_)
-            | Self::WriteReply(_)
-            | Self::WriteBatchReply(_)
-            | Self::ForwardReply(_)
-            | Self::Refused(_)
-            | Self::Boot(_)
-            | Self::BootReply(_)
-            | Self::PullReply(_)
-            | Self::Pulse
-            | Self::StepAside(_)
-            | Self::Quotas(_)
-            | Self::Gossip(_)
-            | Self::AntiEntropy(_)
-            | Self::TombstoneGc(_)
-            | Self::Raft(..)
-            | Self::Cluster(_)
-            | Self::Presence(_)
-            | Self::Consistent(_) => None,
-        };
-        single.into_iter().chain(batched.iter().map(|write| Some(write.op)))
+            _ => None,
+        }
     }
 
     /// Which of the operation's reads or writes it belongs to; 0 if they have no numbers.
@@ -238,13 +195,10 @@ impl Message {
             Self::ReadReply(reply) => reply.attempt,
             Self::Write(write) | Self::RelayWrite(write) | Self::RelayedWrite(_, write) => write.attempt,
             Self::WriteReply(reply) => reply.attempt,
-            Self::WriteBatch(_) | Self::WriteBatchReply(_) => BATCHED_ATTEMPT,
             Self::Refused(refused) => refused.attempt,
-            Self::ReadBatch(_)
-            | Self::Compare(_)
+            Self::Compare(_)
             | Self::CompareReply(_)
             | Self::Bundle(_)
-            | Self::ReadBatchReply(_)
             | Self::Forward(_)
             | Self::ForwardReply(_)
             | Self::Boot(_)
@@ -394,46 +348,8 @@ pub struct WriteRecords {
     pub records: Vec<(RecordKey, Arc<Record>)>,
 }
 
-/// Only the first attempt of a put travels in a batch.
-pub const BATCHED_ATTEMPT: u16 = 1;
 /// A read with this attempt number is answered from hints, even by a replica. No other read has it.
 pub const HINTS_ATTEMPT: u16 = 2;
-/// The most writes in one batch.
-pub const BATCH_WRITES_MAX: usize = 256;
-
-/// The writes of several puts, which succeed or fail one by one.
-#[derive(Clone, PartialEq, Debug)]
-pub struct WriteBatch {
-    /// As in [`WriteRecords`].
-    pub sessions: SmallVec<[(NodeId, u64); 3]>,
-    pub writes: Vec<BatchedWrite>,
-}
-
-/// The fields are those of [`WriteRecords`], with a single record.
-#[derive(Clone, PartialEq, Debug)]
-pub struct BatchedWrite {
-    pub op: OpId,
-    pub epoch: Epoch,
-    pub space: Space,
-    pub key: RecordKey,
-    pub record: Arc<Record>,
-}
-
-impl BatchedWrite {
-    /// The same write as a message of its own.
-    #[must_use]
-    pub fn alone(self, sessions: SmallVec<[(NodeId, u64); 3]>) -> WriteRecords {
-        WriteRecords {
-            op: Some(self.op),
-            attempt: BATCHED_ATTEMPT,
-            epoch: self.epoch,
-            sessions,
-            fallback_for: None,
-            space: self.space,
-            records: vec![(self.key, self.record)],
-        }
-    }
-}
 
 /// A replica's answer to a write.
 #[derive(Clone, PartialEq, Debug)]
@@ -579,8 +495,8 @@ pub struct Pull {
     pub range: Range,
     /// Fingerprints of the records that the asking node has in the range. The reply leaves those records out.
     pub held: Vec<u64>,
-    /// The rate at which the node pulls, which bounds the size of the page. Release 0.3.0 names none.
-    pub bytes_per_second: Option<u64>,
+    /// The rate at which the node pulls, which bounds the size of the page.
+    pub bytes_per_second: u64,
 }
 
 /// A page for a rebuilding replica.
@@ -603,8 +519,8 @@ pub struct PullReply {
     pub failed: bool,
     /// The peer serves clients.
     pub has_clients: bool,
-    /// The rate that the peer can bear beside its clients. Release 0.3.0 names none.
-    pub bytes_per_second: Option<u64>,
+    /// The rate that the peer can bear beside its clients.
+    pub bytes_per_second: u64,
     /// How far tombstone GC has come in the partition: a node that takes over the replica takes over this generation
     /// too.
     pub generation: Generation,

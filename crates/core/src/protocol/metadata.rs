@@ -12,7 +12,7 @@ pub enum ClusterMessage {
     Ask {
         /// The last entry that is known here, durably.
         after: u64,
-        /// A digest of the cluster state as of that entry. Release 0.3.0 neither sends nor reads one.
+        /// A digest of the cluster state as of that entry.
         digest: Option<u64>,
     },
     /// A reply to `Ask`: these entries follow; all of them are committed.

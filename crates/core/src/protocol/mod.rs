@@ -9,7 +9,6 @@ pub mod effect;
 pub mod message;
 pub(crate) mod metadata;
 pub mod quotas;
-pub mod read_batch;
 pub mod relay;
 mod secrets;
 pub mod step_aside;

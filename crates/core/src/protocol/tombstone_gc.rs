@@ -24,8 +24,7 @@ pub enum GcMessage {
         /// If above 0, the receiver is to pin the records under this generation, and make the generation durable before
         /// it replies.
         generation: u64,
-        /// The receiver is to confirm only records that it has held for the whole grace period of tombstone GC. Needs
-        /// [`UPKEEP`](crate::base::features::UPKEEP).
+        /// The receiver is to confirm only records that it has held for the whole grace period of tombstone GC.
         is_aged: bool,
         /// Names and hashes, sorted.
         entries: Vec<(RecordKey, u128)>,

@@ -1,7 +1,6 @@
 //! Sending: the bundles that a node fills during a burst, and sends at its end. Acknowledgements and refusals have
 //! bundles of their own, since they leave a send queue before anything else.
 
-use crate::base::features;
 use crate::base::id::NodeId;
 use crate::protocol::bundle::{BUNDLE_BYTES_MAX, BUNDLE_ITEMS_MAX};
 use crate::protocol::effect::Effect;
@@ -106,10 +105,8 @@ impl Site {
     fn send_bundle(&mut self, OpenBundle { to, mut items, .. }: OpenBundle) {
         if items.len() == 1 {
             self.send_now(&[to], items.remove(0));
-        } else if self.has_feature(features::RELEASE_0_5) {
-            self.send_now(&[to], Message::Bundle(items));
         } else {
-            self.send_as_batches(to, items);
+            self.send_now(&[to], Message::Bundle(items));
         }
     }
 }

@@ -6,7 +6,6 @@
 
 use std::sync::Arc;
 
-use crate::base::features;
 use crate::base::map::FastMap;
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
@@ -53,14 +52,11 @@ impl Collected {
 
 impl Site {
     /// Remembers that these records of one place (a partition of a bucket), each with its hash, are being collected.
-    /// Records that a replica removes because it leaves or starts over are not remembered. Nothing is remembered while
-    /// nodes of release 0.3.0 remain: then each record has its own grace period, and one that comes back delays no
-    /// other.
+    /// Records that a replica removes because it leaves or starts over are not remembered.
     pub(crate) fn record_collected(&mut self, records: &[(RecordKey, u128)]) {
         let is_served = |place| self.routing.is_replica(self.id, place) && self.replica_states.is_complete(place);
         let is_agreed = (records.first()).is_some_and(|(key, _)| is_served(self.routing.place_of(key)));
-        let proves_age = self.routing.ring().cluster().has_feature(features::UPKEEP);
-        if is_agreed && proves_age {
+        if is_agreed {
             self.collected.advance(self.now.time);
             let hashes = records.iter().map(|(_, hash)| (*hash as u64, ()));
             self.collected.current.extend(hashes);

@@ -28,7 +28,6 @@ pub(crate) mod handovers;
 pub(crate) mod key_locks;
 mod lag;
 pub(crate) mod lateness;
-mod legacy_batches;
 pub(crate) mod local;
 pub(crate) mod lost_ranges;
 pub(crate) mod memory_budget;
@@ -90,7 +89,6 @@ use crate::site::field_counts::FieldCounts;
 use crate::site::handovers::Handovers;
 use crate::site::key_locks::{KeyLocks, WaitingUpdate};
 use crate::site::lateness::Lateness;
-use crate::site::legacy_batches::ReadBatches;
 use crate::site::local::{Local, Origin, RunsAt};
 use crate::site::lost_ranges::Losses;
 use crate::site::memory_budget::MemoryBudget;
@@ -199,9 +197,6 @@ pub struct Site {
     pub(crate) commit_writes_max: usize,
     pub(crate) wide_reads: WideReads,
     pub(crate) cache_misses: CacheMisses,
-    pub(crate) read_batches: ReadBatches,
-    /// No read joins a batch of release 0.4.0 before this time, because a recent one has brought few records.
-    pub read_batches_paused_until: Time,
     /// Effects of this step.
     pub out: Outbox,
     /// Whether each local replica is complete.
@@ -304,8 +299,6 @@ impl Site {
             commit_writes_max: COMMIT_WRITES_MAX,
             wide_reads: WideReads::default(),
             cache_misses: CacheMisses::default(),
-            read_batches: ReadBatches::default(),
-            read_batches_paused_until: Time(0),
             out: Outbox::new(),
             replica_states: ReplicaStates::default(),
             losses: Losses::default(),
@@ -375,7 +368,6 @@ impl Site {
         self.peers.on_tick(self.now, &mut self.random);
         self.circuits.on_tick(self.now.time);
         self.collected.advance(self.now.time);
-        self.read_batches.forget_lost(self.now.time);
         self.note_overdue_remote_writes();
         self.save_lost_ranges();
         self.judge_clock();

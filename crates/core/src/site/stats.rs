@@ -30,8 +30,6 @@ pub struct Stats {
     pub read_repairs: u64,
     /// Reads that asked other nodes.
     pub remote_reads: u64,
-    /// Reads that a batch of release 0.4.0 did not answer, and that were sent again by themselves.
-    pub batched_reads_restarted: u64,
     /// Reads that left out a slow replica.
     pub reads_held_back: u64,
     /// Slow replicas that a read had left out, and then had to ask after all.

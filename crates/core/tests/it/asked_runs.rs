@@ -369,23 +369,20 @@ fn paused_tombstone_gc_collects_a_deleted_hash_with_its_head() {
 #[test]
 #[ignore = "takes seconds: cargo xtask ci tests"]
 fn paused_tombstone_gc_walks_only_as_often_as_a_requested_run_needs() {
-    // Under the features of 0.3.0 the tombstone waits in a list. Otherwise a second walk finds it once it is old
-    // enough.
-    for (release, listed, walks) in [(features::OF_0_3, 1, 1), (features::ALL, 0, 2)] {
-        let mut cluster = Cluster::of_release(release, 1, 16);
-        let node = cluster.names[0];
-        cluster.nodes.get_mut(&node).expect("one").set_gc_grace_ms(700_000);
-        pause(&mut cluster, Work::TombstoneGc);
-        write_and_delete(&mut cluster, "k");
-        cluster.control(node, Work::TombstoneGc, RUN);
-        cluster.run_for_ms(690_000);
-        assert_eq!(cluster.nodes[&node].tombstone_gc().walks, 1);
-        assert_eq!(cluster.nodes[&node].tombstone_gc().records, listed);
-        assert_eq!(cluster.disks[&node].records.len(), 1, "it is on its way");
-        cluster.run_for_ms(700_000);
-        assert_eq!(cluster.disks[&node].records.len(), 0);
-        assert_eq!(cluster.nodes[&node].tombstone_gc().walks, walks);
-    }
+    // A second walk finds the tombstone once it is old enough.
+    let mut cluster = Cluster::with_buckets(1, 16, Bucket::initial());
+    let node = cluster.names[0];
+    cluster.nodes.get_mut(&node).expect("one").set_gc_grace_ms(700_000);
+    pause(&mut cluster, Work::TombstoneGc);
+    write_and_delete(&mut cluster, "k");
+    cluster.control(node, Work::TombstoneGc, RUN);
+    cluster.run_for_ms(690_000);
+    assert_eq!(cluster.nodes[&node].tombstone_gc().walks, 1);
+    assert_eq!(cluster.nodes[&node].tombstone_gc().records, 0);
+    assert_eq!(cluster.disks[&node].records.len(), 1, "it is on its way");
+    cluster.run_for_ms(700_000);
+    assert_eq!(cluster.disks[&node].records.len(), 0);
+    assert_eq!(cluster.nodes[&node].tombstone_gc().walks, 2);
 }
 
 /// A pass that is nearly through must not pass for the requested run.

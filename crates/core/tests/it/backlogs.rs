@@ -62,10 +62,3 @@ fn peers_hear_the_time_left_and_a_pause_has_none_and_does_not_count() {
         seconds_left(&cluster)
     );
 }
-
-#[test]
-#[ignore = "takes seconds: cargo xtask ci tests"]
-fn during_an_upgrade_gossip_has_no_time_left() {
-    let [own, heard] = seconds_left(&moving(Cluster::of_release(features::OF_0_3, 5, 1)));
-    assert!(own.is_some() && heard.is_none(), "{own:?} and {heard:?}");
-}

@@ -271,22 +271,15 @@ fn a_healthy_node_goes_on_stamping_beside_a_slow_one_when_the_third_dies() {
 /// minutes later.
 #[test]
 fn what_had_expired_by_a_fast_clock_is_not_collected_after_that_was_set_right() {
-    for release in [features::ALL, features::OF_0_3] {
-        let mut cluster = Cluster::of_release(release, 1, 16);
-        let node = cluster.names[0];
-        context_of(cluster.ask(node, put_for_ten_minutes()));
-        cluster.clocks_off.insert(node, HOUR_MS);
-        cluster.control(node, Work::TombstoneGc, RUN);
-        if release == features::OF_0_3 {
-            // Only this release keeps dead records in a list while they wait.
-            cluster.run_until(|cluster| cluster.nodes[&node].tombstone_gc().records == 1);
-        } else {
-            cluster.run_until(|cluster| cluster.nodes[&node].tombstone_gc().walks > 0);
-        }
-        cluster.clocks_off.clear();
-        cluster.run_for_ms(300_000);
-        assert_eq!(values(&cluster.get(node, REDIS, "k")), ["v"]);
-    }
+    let mut cluster = Cluster::with_buckets(1, 16, Bucket::initial());
+    let node = cluster.names[0];
+    context_of(cluster.ask(node, put_for_ten_minutes()));
+    cluster.clocks_off.insert(node, HOUR_MS);
+    cluster.control(node, Work::TombstoneGc, RUN);
+    cluster.run_until(|cluster| cluster.nodes[&node].tombstone_gc().walks > 0);
+    cluster.clocks_off.clear();
+    cluster.run_for_ms(300_000);
+    assert_eq!(values(&cluster.get(node, REDIS, "k")), ["v"]);
 }
 
 /// By the fast clock the imported value has expired. It would not be stamped again above the delete, and the import

@@ -116,7 +116,7 @@ impl Cluster {
         Self::with_features(features::ALL, sizes, partitions, buckets)
     }
 
-    /// Nodes with the features of a release, such as `features::OF_0_3`.
+    /// Nodes with the features of a release, such as `features::PREVIOUS`.
     pub fn of_release(features: u64, count: usize, partitions: u32) -> Self {
         Self::with_features(features, &[count], partitions, Bucket::initial())
     }
@@ -564,11 +564,7 @@ impl Cluster {
             let is_answer = |item: &Message| {
                 matches!(
                     item,
-                    Message::ReadReply(_)
-                        | Message::CompareReply(_)
-                        | Message::ReadBatchReply(_)
-                        | Message::WriteReply(_)
-                        | Message::WriteBatchReply(_)
+                    Message::ReadReply(_) | Message::CompareReply(_) | Message::WriteReply(_)
                 )
             };
             if self.silent.contains(&from) && items(&envelope.message).iter().any(is_answer) {

@@ -365,11 +365,3 @@ fn a_node_with_a_slow_disk_leaves_the_count_to_its_peers() {
     let count = scan(&mut cluster, REDIS, COUNT, Options::default());
     assert_eq!((count.counted, count.answers), (50, 2));
 }
-
-#[test]
-fn nodes_of_release_0_3_are_asked_for_records() {
-    let mut cluster = Cluster::of_release(features::OF_0_3, 3, 4);
-    plant_strings(&mut cluster, 700);
-    let count = scan(&mut cluster, REDIS, COUNT, Options::default());
-    assert_eq!((count.counted, count.records_sent), (700, 1_400));
-}

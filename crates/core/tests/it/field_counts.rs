@@ -138,12 +138,3 @@ fn a_key_of_another_type_is_viewed_and_not_counted() {
     let outcome = ask(&mut cluster, KeyKind::Set);
     assert!(matches!(outcome, Outcome::View(view, _) if matches!(*view, KeyView::Hash { .. })));
 }
-
-#[test]
-fn no_count_is_asked_of_the_previous_release() {
-    let mut cluster = Cluster::of_release(features::OF_0_4, 3, 1);
-    set(&mut cluster, 0..100);
-    for _ in 0..3 {
-        assert!(matches!(ask(&mut cluster, KeyKind::Hash), Outcome::View(..)));
-    }
-}

@@ -114,29 +114,24 @@ fn as_bulk(records: &[(Target, Record)]) -> Command {
     Command::Import(Import { records, options })
 }
 
-/// Nodes of release 0.3.0 can't say whether they have clients, nor decode the question.
 #[test]
-fn beside_older_nodes_bulk_requests_are_always_paced_and_nobody_is_asked() {
+fn bulk_requests_ask_the_peers_for_their_room_and_are_not_paced_without_clients() {
     let records = exported(REDIS, REDIS);
-    for (mut cluster, is_upgraded) in [
-        (Cluster::new(3), true),
-        (Cluster::of_release(features::OF_0_3, 3, 16), false),
-    ] {
-        let node = cluster.names[0];
-        cluster.run_for_ms(3_000);
-        let requests = Vec::from_iter(records.chunks(100).map(|batch| cluster.begin(node, as_bulk(batch))));
-        let mut sent = cluster.wire.iter().map(|(.., envelope)| &envelope.message);
-        assert_eq!(sent.any(|message| matches!(message, Message::Presence(_))), is_upgraded);
-        let is_done = |cluster: &Cluster| requests.iter().all(|request| cluster.is_answered(*request));
-        cluster.stalled = cluster.names.clone();
-        cluster.deliver();
-        let commits = cluster.nodes[&node].stats().commits;
-        assert_eq!(commits > 3 * PARTITIONS, is_upgraded, "{commits} commits at once");
-        cluster.stalled.clear();
-        cluster.wake();
-        cluster.run_until(is_done);
-        assert!(cluster.disks.values().all(|disk| disk.records.len() == KEYS));
-    }
+    let mut cluster = Cluster::new(3);
+    let node = cluster.names[0];
+    cluster.run_for_ms(3_000);
+    let requests = Vec::from_iter(records.chunks(100).map(|batch| cluster.begin(node, as_bulk(batch))));
+    let mut sent = cluster.wire.iter().map(|(.., envelope)| &envelope.message);
+    assert!(sent.any(|message| matches!(message, Message::Presence(_))));
+    let is_done = |cluster: &Cluster| requests.iter().all(|request| cluster.is_answered(*request));
+    cluster.stalled = cluster.names.clone();
+    cluster.deliver();
+    let commits = cluster.nodes[&node].stats().commits;
+    assert!(commits > 3 * PARTITIONS, "{commits} commits at once");
+    cluster.stalled.clear();
+    cluster.wake();
+    cluster.run_until(is_done);
+    assert!(cluster.disks.values().all(|disk| disk.records.len() == KEYS));
 }
 
 #[test]

@@ -68,9 +68,7 @@ impl AvailableRun {
     }
 
     /// Proposes a last change until all nodes have it, know the same cluster, and have ended their upgrade. If the
-    /// majority was lost, the operator has re-founded the group by now. A cluster with the features of 0.3.0 is excused
-    /// if a disk was replaced by an older copy: it may have committed a second entry at one index, and can't repair
-    /// that.
+    /// majority was lost, the operator has re-founded the group by now.
     pub(super) fn agree(&mut self) -> Result<(), Violation> {
         let give_up_us = self.world.now_us + KNOWN_US_MAX;
         loop {
@@ -91,11 +89,6 @@ impl AvailableRun {
             }
             if self.world.now_us < give_up_us {
                 continue;
-            }
-            let has_old_disk = self.world.hosts.iter().any(|host| host.has_old_disk);
-            if has_old_disk && self.world.setup.ring.is_none() && self.world.lacks_features(features::OF_0_4) {
-                self.world.coverage.excuse(Excuse::DivergedBeforeUpgrade);
-                return Ok(());
             }
             let epochs: Vec<Option<u64>> = known.iter().map(|cluster| Some((*cluster)?.epoch())).collect();
             let groups = self.groups();

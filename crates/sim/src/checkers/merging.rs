@@ -47,9 +47,6 @@ pub(crate) struct KeyChecker<'a> {
     lost_at_us: Option<u64>,
     /// A copy of the head was lost, so an expiry that it had replaced may be back.
     has_lost_head: bool,
-    /// Some writes of the run may follow timestamps alone, and some may follow observed removes.
-    has_timed: bool,
-    has_observed: bool,
     now_us: u64,
 }
 
@@ -71,8 +68,6 @@ impl<'a> KeyChecker<'a> {
             coverage: &world.coverage,
             lost_at_us: history.keys[key].lost_at_us,
             has_lost_head: head.lost_at_us.is_some(),
-            has_timed: !world.setup.observes_throughout(),
-            has_observed: world.setup.observes_throughout() || world.setup.releases.upgrade_at_us.is_some(),
             now_us: world.now_us,
         }
     }
@@ -125,16 +120,13 @@ impl<'a> KeyChecker<'a> {
 
     fn is_owed(&self, cell: usize, addition: &Addition, read: Option<&Call>) -> bool {
         let added = &self.calls[addition.call];
-        let may_be_taken = |addition: &Addition| {
-            (self.has_timed && self.may_be_taken_by_time(cell, addition, read))
-                || (self.has_observed && self.may_be_taken_as_observed(cell, addition, read))
-        };
+        let may_be_taken = |addition: &Addition| self.may_be_taken(cell, addition, read);
         // Of two writes of a member the later wins, also if that one is taken afterwards.
         let is_replaced = |other: &Addition| {
             let call = &self.calls[other.call];
             call.fate != WriteFate::NotApplied && !self.sees(added, call) && may_be_taken(other)
         };
-        let may_be_replaced = self.has_observed && self.key.kind == KeyKind::Set;
+        let may_be_replaced = self.key.kind == KeyKind::Set;
         self.is_read(added, read)
             && !matches!(added.act, Act::Import(_))
             && !may_be_taken(addition)
@@ -177,7 +169,7 @@ impl<'a> KeyChecker<'a> {
         ends_hash && addition.form == Form::ObservedStep && self.key.cells[cell].additions.iter().any(is_unaware)
     }
 
-    fn may_be_taken_as_observed(&self, cell: usize, addition: &Addition, read: Option<&Call>) -> bool {
+    fn may_be_taken(&self, cell: usize, addition: &Addition, read: Option<&Call>) -> bool {
         let added = &self.calls[addition.call];
         let own = &self.key.cells[cell];
         let is_at_most = |clock: Hlc| addition.stamped.is_none_or(|(first, _)| first.hlc <= clock);
@@ -218,37 +210,6 @@ impl<'a> KeyChecker<'a> {
         self.writes().any(renews) && !self.writes().any(may_set_again)
     }
 
-    fn may_be_taken_by_time(&self, cell: usize, addition: &Addition, read: Option<&Call>) -> bool {
-        let added = &self.calls[addition.call];
-        let may_take = |reset: &Call| match reset.act.expiry() {
-            Some(at) => self.may_expire(at, reset, added, read),
-            None => is_reset_of(cell, reset) && !std::ptr::eq(reset, added) && !self.sees(added, reset),
-        };
-        // An addition that no store has held was replaced as it arrived.
-        let is_superseded = (addition.stamped).is_none_or(|(first, _)| first.hlc <= self.last_reset_at(cell));
-        is_superseded && self.writes().any(may_take)
-    }
-
-    /// The highest clock of a reset that a store has held. An expiry has that of its time, unless it was set later.
-    fn last_reset_at(&self, cell: usize) -> Hlc {
-        let passed = (self.key.expiries.iter()).filter(|(at, _)| self.may_have_passed(**at, self.now_us));
-        let expiries = passed.map(|(at, set_at)| match self.key.kind {
-            KeyKind::String => Hlc::at(*at).max(*set_at),
-            // A hash or a set expires as a whole, with all that is added until a new head replaces the expiry.
-            _ if *set_at >= self.key.head_at || self.has_lost_head => Hlc(u64::MAX),
-            _ => self.key.head_at,
-        });
-        expiries.fold(self.key.cleared_at.max(self.key.cells[cell].reset_at), Hlc::max)
-    }
-
-    /// True if the expiry that a call may have set can have taken an addition.
-    fn may_expire(&self, at: Wall, setter: &Call, added: &Call, read: Option<&Call>) -> bool {
-        // An expired hash or set is reset by each writer that finds it so, however late.
-        let is_over =
-            self.key.kind == KeyKind::String && self.sees(added, setter) && self.has_passed(at, added.sent_us);
-        !is_over && self.may_run_out(at, setter, read)
-    }
-
     /// True if the time of an expiry may have come, and no later call has surely cancelled it for all.
     fn may_run_out(&self, at: Wall, setter: &Call, read: Option<&Call>) -> bool {
         let is_early = |call: &Call| call.fate == WriteFate::Acknowledged && !self.may_have_passed(at, call.ended_us);
@@ -273,12 +234,10 @@ impl<'a> KeyChecker<'a> {
                 }
                 // The next write after a `DEL` that has missed the `EXPIRE` has no expiry, nor have its node's
                 // earlier ones.
-                Act::Remove if self.has_observed && (other.cell.is_none() || self.key.kind == KeyKind::String) => {
-                    self.sees(other, expire)
-                }
+                Act::Remove if other.cell.is_none() || self.key.kind == KeyKind::String => self.sees(other, expire),
                 Act::Remove | Act::Flush => true,
-                Act::Increment(None) | Act::Overwrite | Act::AddMember | Act::Retype if !self.has_timed => true,
-                Act::Increment(None) | Act::Put | Act::Overwrite if self.key.kind == KeyKind::String => true,
+                Act::Increment(None) | Act::Overwrite | Act::AddMember | Act::Retype => true,
+                Act::Put if self.key.kind == KeyKind::String => true,
                 // It may take the key for new, and write its head.
                 _ => self.sees(other, expire),
             };
@@ -302,7 +261,7 @@ impl<'a> KeyChecker<'a> {
         let is_met = match later.act {
             Act::Put => by_w,
             // An observed remove of increments is never stamped again.
-            Act::Remove if self.has_observed && self.key.kind != KeyKind::Set => by_r,
+            Act::Remove if self.key.kind != KeyKind::Set => by_r,
             // A replica that holds a greater timestamp in the same record has these stamped again.
             Act::Overwrite | Act::AddMember | Act::Remove if later.cell.is_some() && later.cell == earlier.cell => {
                 by_r || by_w

@@ -26,11 +26,7 @@ const KEYS: usize = 12;
 /// together, so that their acknowledgements do too.
 pub(crate) fn a_later_put_is_stamped_below_an_earlier_one(seed: u64) {
     let bucket = Bucket::available(BucketId(1), BUCKET, Conflict::Lww);
-    let mut fixture = Fixture::with_setup(seed, 3, bucket, |setup| {
-        if seed.is_multiple_of(2) {
-            setup.releases = ReleasePlan::staying_at(features::OF_0_4);
-        }
-    });
+    let mut fixture = Fixture::with_bucket(seed, 3, bucket);
     fixture.world.hosts[AHEAD].clock.offset_ms += 1_000;
     let keys = Vec::from_iter((0..KEYS).map(|number| Bytes::from(number.to_string())));
     fixture.world.network.cut(THIRD, BEHIND);

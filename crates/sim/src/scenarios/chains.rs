@@ -18,9 +18,6 @@ pub(crate) fn a_chain_is_cut_short_when_it_is_computed_again(seed: u64) {
         ..Bucket::available(BucketId(1), BUCKET, Conflict::Lww)
     };
     let mut fixture = Fixture::with_replicas(seed, &[A, B], bucket);
-    if !fixture.cluster().has_feature(features::RELEASE_0_5) {
-        return;
-    }
     fixture.world.network.slow_down(B, 100_000);
     fixture.world.hosts[B].clock.offset_ms = 400;
     fixture.put(B, "1234567", One, &[]);

@@ -33,9 +33,8 @@ pub(crate) fn a_fold_meets_a_step_in_a_hint(seed: u64) {
     }
     assert_eq!(fixture.get(A, All, &[]), ["1101"], "the hint is not the only copy");
     increment(&mut fixture, 10_000, One);
-    // With observed removes, a fold waits until the replicas have that step.
-    let is_folded = !fixture.cluster().has_feature(features::RELEASE_0_5);
-    assert_eq!([A, B].map(|host| has_fold(&fixture, host)), [is_folded; 2]);
+    // A fold waits until the replicas have that step.
+    assert_eq!([A, B].map(|host| has_fold(&fixture, host)), [false; 2]);
     fixture.world.pause_work(fallback, Work::Hints, false);
     fixture.until(|fixture| fixture.world.hosts[fallback].disk.hints() == 0);
     assert_eq!(fixture.get(A, All, &[]), ["11111"]);

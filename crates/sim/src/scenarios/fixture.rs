@@ -115,11 +115,6 @@ impl Fixture {
     /// As [`Self::with_bucket`], with any change of the setup.
     pub(crate) fn with_setup(seed: u64, nodes: usize, only: Bucket, change: impl FnOnce(&mut Setup)) -> Self {
         let bucket = only.id;
-        let earlier = if seed % 10 < 5 {
-            features::OF_0_4
-        } else {
-            features::PREVIOUS
-        };
         let mut setup = Setup {
             nodes,
             partitions: 1,
@@ -128,8 +123,8 @@ impl Fixture {
             hostile_us: EVER_US,
             releases: match seed % 5 {
                 0..3 => ReleasePlan::PRESENT,
-                3 => ReleasePlan::staying_at(earlier),
-                _ => ReleasePlan::upgrading_from(earlier, 0),
+                3 => ReleasePlan::staying_at(features::PREVIOUS),
+                _ => ReleasePlan::upgrading_from(features::PREVIOUS, 0),
             },
             declines_quick_paths: seed % 3 == 2,
             burst_us_max: 0,

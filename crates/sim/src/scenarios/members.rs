@@ -145,9 +145,7 @@ pub(crate) fn the_only_replica_is_removed_while_a_hint_waits(seed: u64) {
 /// partition out. The fallback must keep its hint, and must not block the plan that makes it the replica.
 pub(crate) fn a_dismissed_fallback_has_the_last_hint_and_no_successor(seed: u64) {
     let mut fixture = Fixture::new(seed, &[SOURCE]);
-    // The previous release lets no other successor wait for the hint.
-    let may_be_other = fixture.cluster().has_feature(features::RELEASE_0_5) && seed.is_multiple_of(2);
-    let successor = if may_be_other { TARGET } else { A };
+    let successor = if seed.is_multiple_of(2) { TARGET } else { A };
     fixture.is_strict = false;
     fixture.decide(goal(&[SOURCE], &[A]));
     fixture.kill(SOURCE);

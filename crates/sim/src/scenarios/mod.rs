@@ -219,7 +219,6 @@ const SCENARIOS: &[(&str, Scenario)] = named![
     paced_groups::a_bucket_is_dropped_beside_busy_threads,
     paced_groups::a_snapshot_comes_from_busy_members,
     paced_groups::a_split_meets_busy_threads,
-    pacing::a_move_comes_from_the_previous_release,
     pacing::a_move_ends_although_clients_always_wait,
     pacing::a_move_meets_busy_threads,
     pacing::a_move_shares_a_narrow_disk,

@@ -93,23 +93,6 @@ pub(crate) fn a_move_meets_busy_threads(seed: u64) {
     assert!(bytes > TRANSFERS_FLOOR, "{bytes} bytes were copied in 250 calm ms");
 }
 
-/// The source is of release 0.3.0, and does not say what rate it can bear. So the move keeps to the floor while the
-/// source has clients.
-pub(crate) fn a_move_comes_from_the_previous_release(seed: u64) {
-    let mut fixture = ready_to_move_with(seed, |setup| setup.releases = ReleasePlan::staying_at(features::OF_0_3));
-    fixture.world.hosts[GIVES].names_no_rates = true;
-    fixture.serve_client(4_000, None);
-    let before = fixture.copied();
-    fixture.resume(None);
-    fixture.serve_client(1_000, None);
-    let bytes = fixture.copied() - before;
-    assert!(
-        (TRANSFERS_FLOOR / 2..TRANSFERS_FLOOR * 3 / 2).contains(&bytes),
-        "{bytes} bytes were copied in a second"
-    );
-    fixture.come_to_rest();
-}
-
 /// A stall that the move has not caused delays the move by only about a second.
 pub(crate) fn a_node_stalls_once(seed: u64) {
     let mut fixture = ready_to_move(seed);
@@ -157,18 +140,11 @@ pub(crate) fn a_move_ends_although_clients_always_wait(seed: u64) {
 
 /// All partitions but the client's are planned to move, and the target is paused. A page holds one record.
 fn ready_to_move(seed: u64) -> Fixture {
-    ready_to_move_with(seed, |_| {})
-}
-
-fn ready_to_move_with(seed: u64, change: fn(&mut Setup)) -> Fixture {
     let bucket = Bucket {
         n: 1,
         ..Bucket::available(BucketId(1), BUCKET, Conflict::Lww)
     };
-    let mut fixture = Fixture::with_setup(seed, 3, bucket, |setup| {
-        setup.partitions = 32;
-        change(setup);
-    });
+    let mut fixture = Fixture::with_partitions(seed, 3, bucket, 32);
     fixture.gather_at(GIVES);
     fixture.come_to_rest();
     for key in 0..RECORDS {

@@ -15,11 +15,7 @@ const NODES: usize = 4;
 /// The hosts of the replicas, and the one other host.
 fn with_outsider(seed: u64) -> (Fixture, Vec<usize>, usize) {
     let bucket = Bucket::available(BucketId(1), BUCKET, Conflict::Lww);
-    let mut fixture = Fixture::with_setup(seed, NODES, bucket, |setup| {
-        if seed % 4 == 3 {
-            setup.releases = ReleasePlan::staying_at(features::OF_0_4);
-        }
-    });
+    let mut fixture = Fixture::with_bucket(seed, NODES, bucket);
     fixture.is_strict = false;
     let replicas = Vec::from_iter(fixture.part().replicas.iter().map(|node| fixture.world.index_of(*node)));
     let outsider = (0..NODES).find(|host| !replicas.contains(host));

@@ -60,15 +60,6 @@ fn check_of(hunter: &Hunter) -> Option<Check> {
             let kind = kind_named(name);
             Some(Box::new(move |seed| run(kind.seed(seed), 0).violation))
         }
-        Hunter::OldRun(name) => {
-            let kind = kind_named(name);
-            assert!(kind.may_begin_at_0_3(), "no run of {name} begins at 0.3.0");
-            Some(Box::new(move |number| {
-                let mut seeds =
-                    (kind.seed(0)..).filter(|seed| Setup::draw(*seed).releases.first_features == features::OF_0_3);
-                run(seeds.nth(number as usize)?, 0).violation
-            }))
-        }
         Hunter::Scenario(name) => {
             let scenario = scenarios::find(name).unwrap_or_else(|| panic!("no scenario is named {name}"));
             Some(Box::new(move |seed| scenarios::play(scenario, seed).err()))

@@ -280,12 +280,6 @@ impl RunKind {
         )
     }
 
-    /// False if the run needs what release 0.3.0 lacked: merging, etcd's API, machines, or the recovery of splits.
-    #[must_use]
-    pub fn may_begin_at_0_3(self) -> bool {
-        !matches!(self, Self::Merging | Self::Etcd | Self::SharedMachines) && !self.is_split()
-    }
-
     /// True if the run secures a cluster and changes its users.
     pub(crate) fn is_about_access(self) -> bool {
         matches!(self, Self::Access | Self::AccessWithDowngrades)

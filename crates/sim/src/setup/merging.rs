@@ -26,12 +26,6 @@ pub struct MergingPlan {
 }
 
 impl Setup {
-    /// True if observed removes are in force from the start of the run.
-    #[must_use]
-    pub(crate) fn observes_throughout(&self) -> bool {
-        self.releases.first_features & features::RELEASE_0_5 != 0
-    }
-
     pub(super) fn make_merging(&mut self) {
         let mut rng = Rng::new(self.seed, STREAM);
         self.nodes = rng.pick(&[1, 2, 3, 3, 3, 3, 4, 4, 5]);

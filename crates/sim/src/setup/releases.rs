@@ -45,25 +45,15 @@ impl ReleasePlan {
 }
 
 impl Setup {
-    /// Of ten runs, seven have the present release, one has an earlier release, and two have an upgrade.
+    /// Of ten runs, seven have the present release, one has the previous release, and two have an upgrade.
     pub(super) fn draw_releases(&self) -> ReleasePlan {
         let mut rng = Rng::new(self.seed, STREAM);
-        let earlier = if self.seed.is_multiple_of(2) {
-            features::OF_0_4
-        } else {
-            features::PREVIOUS
-        };
-        let first_features = match rng.below(10) {
+        match rng.below(10) {
             0..7 => return ReleasePlan::PRESENT,
-            7 => return ReleasePlan::staying_at(earlier),
-            8 if self.kind.may_begin_at_0_3() => features::OF_0_3,
-            _ => earlier,
-        };
-        let at_us = match &self.tombstone_gc {
-            // An upgrade from 0.3.0 changes the rules of tombstone GC, which begins minutes after the clients.
-            Some(plan) if rng.percent(70) => self.hostile_us + rng.below(plan.faulty_us),
-            _ => rng.between(self.group.as_ref().map_or(0, |plan| plan.idle_us), self.hostile_us),
-        };
-        ReleasePlan::upgrading_from(first_features, at_us)
+            7 => return ReleasePlan::staying_at(features::PREVIOUS),
+            _ => {}
+        }
+        let at_us = rng.between(self.group.as_ref().map_or(0, |plan| plan.idle_us), self.hostile_us);
+        ReleasePlan::upgrading_from(features::PREVIOUS, at_us)
     }
 }

@@ -259,7 +259,6 @@ impl MergingClients {
         let whole = (kind == KeyKind::String).then_some(cell);
         let is_reset = matches!(usage, Usage::Reset | Usage::ResetAndExpiring | Usage::Retyped);
         let expires = !matches!(usage, Usage::Added | Usage::Reset);
-        let usage = world.setup.observes_throughout().then_some(usage);
         let has_flushes = world.setup.merging.is_some_and(|plan| plan.has_flushes);
         let soon = Wall(EPOCH_MS + world.now_us / 1_000 + self.rng.log_between(200, 15_000));
         let (act, cell) = match (self.rng.below(100), kind) {
@@ -271,10 +270,10 @@ impl MergingClients {
             (30..36, KeyKind::Hash) | (24..45, KeyKind::Set) if is_reset => (Act::Remove, Some(cell)),
             (45..55, _) if expires => (Act::Expire(soon), None),
             (55..58, _) if expires => (Act::Persist, None),
-            (58..70, _) if let (Some(Usage::Imported), Some([head, _])) = (usage, &self.saved) => {
+            (58..70, _) if let (Usage::Imported, Some([head, _])) = (usage, &self.saved) => {
                 (Act::Import(head.as_lww().and_then(LwwRecord::expires_at)), Some(0))
             }
-            (58..75, _) if usage == Some(Usage::Retyped) => (Act::Retype, None),
+            (58..75, _) if usage == Usage::Retyped => (Act::Retype, None),
             (_, KeyKind::Set) => (Act::AddMember, Some(cell)),
             (58..80, KeyKind::String) if expires => (Act::Increment(Some(soon)), whole),
             _ => (Act::Increment(None), Some(cell)),

@@ -386,7 +386,7 @@ impl RedisClients {
             (Command::View(ViewKey { target, want, options }), view)
         } else {
             let mut update = self.draw(has_jumps);
-            if self.rng.percent(30) && world.may_use(host, features::RELEASE_0_5) {
+            if self.rng.percent(30) {
                 update = self.draw_chain(update, has_jumps);
                 prefixes = prefixes_of(&update, &after);
             }

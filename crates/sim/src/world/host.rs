@@ -47,8 +47,6 @@ pub(crate) struct Host {
     pub is_closed: bool,
     /// A node of another cluster answers at its address, and acknowledges the writes that are sent to it.
     pub has_foreign_node: bool,
-    /// When it copies a partition or serves such a copy, it names no transfer rate, like a node of release 0.3.0.
-    pub names_no_rates: bool,
     /// The cluster group's messages reach it so much later, in microseconds.
     pub hears_late_us: u64,
     /// When the process was last paused, or started.
@@ -98,7 +96,6 @@ impl Host {
             is_paused: false,
             is_closed: false,
             has_foreign_node: false,
-            names_no_rates: false,
             hears_late_us: 0,
             undisturbed_since_us: 0,
             has_heard_peer: false,

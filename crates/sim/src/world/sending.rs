@@ -32,8 +32,8 @@ impl Parcel {
 }
 
 impl World {
-    pub(super) fn send(&mut self, from: usize, to: &[NodeId], mut envelope: Box<Envelope>) {
-        self.fit_previous_release(from, &mut envelope.message);
+    pub(super) fn send(&mut self, from: usize, to: &[NodeId], envelope: Box<Envelope>) {
+        self.check_previous_protocol(from, &envelope.message);
         if self.handshakes.is_some() {
             return self.send_on_links(from, to, &envelope);
         }
@@ -119,9 +119,6 @@ fn acknowledgement(message: &Message) -> Option<Message> {
             let result = WriteResult::Done { winner: None };
             Some(Message::WriteReply(WriteReply { op, attempt, result }))
         }
-        Message::WriteBatch(batch) => Some(Message::WriteBatchReply(
-            batch.writes.iter().map(|write| write.op).collect(),
-        )),
         Message::Bundle(items) => {
             let acknowledgements = Vec::from_iter(items.iter().filter_map(acknowledgement));
             (!acknowledgements.is_empty()).then_some(Message::Bundle(acknowledgements))

@@ -43,11 +43,7 @@ impl World {
     /// This asks the nodes. The world's ring keeps the highest epoch ever seen, but a lone node whose old disk is
     /// restored continues from a lower epoch.
     pub(crate) fn is_upgrading(&self) -> bool {
-        self.lacks_features(self.setup.releases.features_at(self.now_us))
-    }
-
-    /// True if some running node does not have all of these features turned on.
-    pub(crate) fn lacks_features(&self, features: u64) -> bool {
+        let features = self.setup.releases.features_at(self.now_us);
         let mut clusters = self.standing(Standing::Wanted).filter_map(|host| self.cluster_at(host));
         clusters.any(|cluster| cluster.features() & features != features)
     }

@@ -61,18 +61,14 @@ fn every_kind_mostly_runs_the_present_release_and_no_features_that_no_release_ha
             count(features::ALL, false),
             count(features::PREVIOUS, false),
             count(features::PREVIOUS, true),
-            count(features::OF_0_4, false),
-            count(features::OF_0_4, true),
-            count(features::OF_0_3, true),
         ];
-        let [present, earlier @ .., from_0_3] = shares;
+        let [present, earlier @ ..] = shares;
         let name = row.name;
         assert_eq!(shares.iter().sum::<usize>(), setups.len(), "{name}: {shares:?}");
         assert!(
             present > 650 && earlier.iter().all(|runs| *runs > 30),
             "{name}: {shares:?}"
         );
-        assert_eq!(from_0_3 > 60, row.kind.may_begin_at_0_3(), "{name}: {shares:?}");
         let declining = setups.iter().filter(|setup| setup.declines_quick_paths).count();
         assert!((100..200).contains(&declining), "{name}: {declining}");
     }

@@ -6,7 +6,6 @@ use crate::available::coordinator::digest_round::{Agreement, DigestRound};
 use crate::available::coordinator::lifecycle::{Meta, OperationProgress};
 use crate::available::coordinator::merged::Merged;
 use crate::available::coordinator::validate;
-use crate::base::features;
 use crate::model::command::{Command, ViewKey};
 use crate::model::key::RecordKey;
 use crate::model::keyspace::{Gathered, KeyKind, Position, Want, length_of, range_of_key};
@@ -31,7 +30,7 @@ impl CountingFields {
         let Want::AllFields(Position { counts: Some(kind), .. }) = command.want else {
             return None;
         };
-        if command.options.strict || !site.has_feature(features::RELEASE_0_5) {
+        if command.options.strict {
             return None;
         }
         let plan = validate::plan(&command.target, site).ok()?;

@@ -8,7 +8,6 @@ use crate::available::coordinator::digest_round::DigestRound;
 use crate::available::coordinator::lifecycle::Meta;
 use crate::available::coordinator::merged::Merged;
 use crate::available::coordinator::validate::CheckedTarget;
-use crate::base::features;
 use crate::model::key::RecordKey;
 use crate::model::keyspace::{Gathered, range_of_key};
 use crate::model::quorum::{QuorumSize, Tally};
@@ -46,7 +45,7 @@ impl CountedSearch {
     ) -> Option<Box<Self>> {
         let tally = Tally::of_read(&plan.replicas, r, site.routing.own_dc());
         let meets_later_reads = 2 * tally.needed() > tally.n() && plan.replicas.others().is_empty();
-        if (is_strict && !meets_later_reads) || !site.has_feature(features::RELEASE_0_5) {
+        if is_strict && !meets_later_reads {
             return None;
         }
         let range = range_of_key(&plan.key);

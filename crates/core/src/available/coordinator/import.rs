@@ -109,7 +109,7 @@ impl Importing {
             let key = site.record_key(&plan.bucket, &target.key, &target.sort);
             records.push((key, Arc::new(record)));
         }
-        let lifetimes = imported::prepare(&mut records, &plan.bucket, site);
+        let lifetimes = imported::prepare(&mut records, &plan.bucket);
         let size = plan.write_size(
             &Options {
                 strict: true,

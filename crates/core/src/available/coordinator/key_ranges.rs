@@ -10,10 +10,8 @@ use crate::available::coordinator::lifecycle::Meta;
 use crate::available::coordinator::merged::Merged;
 use crate::available::coordinator::read_round::{ReadRound, RoundState, Sources};
 use crate::available::coordinator::validate;
-use crate::base::features;
 use crate::base::id::PartitionId;
 use crate::base::limits::{PAGE_BYTES_MAX, RECORD_BYTES_EXPECTED, STEP_RECORDS_MAX, SUMMARY_RECORDS_MAX};
-use crate::base::mutants::{Mutant, active};
 use crate::base::time::Hlc;
 use crate::model::bucket::Bucket;
 use crate::model::command::{KeysWant, Options};
@@ -233,14 +231,12 @@ impl KeyRanges {
     /// What to ask of the one replica that sends more than a digest; `None` if the records are needed. A strict scan
     /// may have to write them back.
     fn detail(&self, width: Width, site: &Site) -> Option<Detail> {
-        let may_summarize =
-            site.routing.ring().cluster().has_feature(features::UPKEEP) || active(Mutant::UpkeepAssumed);
         match self.want {
-            _ if !may_summarize || self.options.strict || self.has_waited || self.records_to_merge > 0 => None,
+            _ if self.options.strict || self.has_waited || self.records_to_merge > 0 => None,
             _ if width == Width::OnePartition => None,
             KeysWant::Whole(_) | KeysWant::Readable(_) => None,
-            KeysWant::Keys(_) if site.has_feature(features::RELEASE_0_5) => Some(Detail::FirstFields),
-            KeysWant::Keys(_) | KeysWant::Records(_) => Some(Detail::Keys),
+            KeysWant::Keys(_) => Some(Detail::FirstFields),
+            KeysWant::Records(_) => Some(Detail::Keys),
             KeysWant::Count { .. } => Some(Detail::Count(site.expiry_wall())),
         }
     }

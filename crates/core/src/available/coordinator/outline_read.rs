@@ -7,7 +7,6 @@ use crate::available::coordinator::lifecycle::{Meta, OperationProgress};
 use crate::available::coordinator::merged::Merged;
 use crate::available::coordinator::validate;
 use crate::available::coordinator::view::outcome_of;
-use crate::base::features;
 use crate::base::mutants::{Mutant, active};
 use crate::model::bucket::StorageClass;
 use crate::model::command::{Command, Get, ViewKey};
@@ -37,7 +36,7 @@ impl OutlineRead {
             _ => return None,
         };
         let is_strict = options.strict && !active(Mutant::StrictReadByOutlines);
-        if !options.needs_no_value || is_strict || !site.has_feature(features::RELEASE_0_5) {
+        if !options.needs_no_value || is_strict {
             return None;
         }
         let plan = validate::plan(target, site).ok()?;

@@ -3,7 +3,6 @@
 
 use smallvec::SmallVec;
 
-use crate::base::features;
 use crate::base::id::NodeId;
 use crate::base::limits::HOLD_BACK_MS_MAX;
 use crate::base::time::Time;
@@ -68,7 +67,7 @@ fn take_data_centre(to: &mut SmallVec<[NodeId; 3]>, site: &Site) -> Option<Small
     let dc_of = |node: &NodeId| site.routing.dc_of(*node);
     let mut remote = to.iter().map(dc_of).filter(|dc| *dc != site.routing.own_dc());
     let dc = remote.find(|dc| to.iter().filter(|node| dc_of(node) == *dc).count() > 1)?;
-    if !site.has_feature(features::RELEASE_0_5) || site.remote_writes.is_full() {
+    if site.remote_writes.is_full() {
         return None;
     }
     let receivers = to.iter().copied().filter(|node| dc_of(node) == dc).collect();

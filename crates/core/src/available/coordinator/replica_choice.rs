@@ -2,7 +2,6 @@
 
 use smallvec::SmallVec;
 
-use crate::base::features;
 use crate::base::id::NodeId;
 use crate::base::limits::HOLD_BACK_MS_MAX;
 use crate::model::outcome::Answered;
@@ -68,9 +67,7 @@ impl Confirmers {
         let nearest = asked.iter().min_by_key(cost_of).map(|replica| replica.node);
         let is_near = |node: &NodeId| site.routing.dc_of(*node) == own_dc && !spares.slow.contains(node);
         Self {
-            is_possible: r.need(&replicas, own_dc).is_ok()
-                && tally.verdict() != Verdict::Unreachable
-                && (peers.is_empty() || site.has_feature(features::RELEASE_0_5)),
+            is_possible: r.need(&replicas, own_dc).is_ok() && tally.verdict() != Verdict::Unreachable,
             supplier: if peers.len() == asked.len() { nearest } else { None },
             peers,
             wait_us: spares.nodes.first().map_or(u64::MAX, |_| spares.after_us),

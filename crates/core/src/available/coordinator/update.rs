@@ -24,7 +24,6 @@ use crate::available::coordinator::validate::{self, CheckedTarget};
 use crate::available::coordinator::view::Gathering;
 use crate::available::coordinator::write_round::{WriteRound, WriteState, cannot_stamp, ring_changed};
 use crate::available::eligibility::{hand_over, has_successor};
-use crate::available::observed_removes;
 use crate::base::features;
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::{Hlc, Time, Wall};
@@ -339,13 +338,11 @@ impl Updating {
             gathering.gathered = before;
         }
         let mut programs = site.programs_of(&self.command);
-        // A head with this state proves that the feature is on, even if this node has not heard of that yet.
-        let has_observed = (gathering.gathered.head.as_ref()).is_some_and(|head| head.observed.is_some());
-        let resets = match has_observed || observed_removes::are_in_force(&self.plan.bucket, site) {
-            true => Resets::Observed,
-            false if self.plan.bucket.conflict != Conflict::Lww => Resets::ByTime,
-            false if site.has_feature(features::RELEASE_0_6) => Resets::Blind,
-            false => Resets::BlindDuringUpgrade,
+        let resets = match self.plan.bucket.conflict {
+            Conflict::Merge => Resets::Observed,
+            Conflict::Siblings => Resets::ByTime,
+            Conflict::Lww if site.has_feature(features::RELEASE_0_6) => Resets::Blind,
+            Conflict::Lww => Resets::BlindDuringUpgrade,
         };
         let mut timestamps = Timestamps {
             resets,

@@ -12,11 +12,10 @@ use std::sync::Arc;
 
 use self::limits::check_limits;
 pub(crate) use self::limits::fits;
-use crate::available::observed_removes;
 use crate::base::limits::CLOCK_AHEAD_MS_MAX;
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::{Hlc, Wall};
-use crate::model::bucket::Bucket;
+use crate::model::bucket::{Bucket, Conflict};
 use crate::model::causality::{
     Expiry, FieldFilter, Lifetime, LwwRecord, Payload, Record, SiblingsRecord, Version, Writes,
 };
@@ -27,8 +26,8 @@ use crate::site::Site;
 use crate::site::actor::Lineage;
 
 /// Gives the records the form that the bucket follows, and returns the lifetime that each has brought.
-pub(crate) fn prepare(records: &mut Records, bucket: &Bucket, site: &Site) -> Vec<Lifetime> {
-    let is_observing = observed_removes::are_in_force(bucket, site);
+pub(crate) fn prepare(records: &mut Records, bucket: &Bucket) -> Vec<Lifetime> {
+    let is_observing = bucket.conflict == Conflict::Merge;
     let mut prepare_one = |(key, record): &mut (RecordKey, Arc<Record>)| {
         let is_observed =
             |record: &LwwRecord| record.observed.is_some() || (key.is_field() && record.has_observed_value());
@@ -222,7 +221,7 @@ impl ImportedHead {
         let Some(ending) = self.ending_expiry(site.now.wall) else {
             return;
         };
-        if observed_removes::are_in_force(bucket, site) {
+        if bucket.conflict == Conflict::Merge {
             self.write(&ending);
         } else if !self.merged.has_content() {
             self.write(&LwwRecord {

@@ -8,20 +8,15 @@ use crate::available::replica::Asker;
 use crate::available::replica::held::{CommitId, Current, Held, JobId};
 use crate::available::replica::service::{Awaited, LocalReplica, ReplicaJob};
 use crate::available::replica::summaries::summarize;
-use crate::base::id::Epoch;
 use crate::base::limits::{PAGE_BYTES_MAX, STEP_RECORDS_MAX};
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Hlc;
-use crate::model::bucket::Mode;
-use crate::model::causality::{Record, codec};
+use crate::model::causality::Record;
 use crate::model::key::RecordKey;
 use crate::model::read::{AnswerLimit, ReadWant};
-use crate::model::storage::{
-    CachedRecords, Direction, Kept, PageSize, Range, ScanPage, StoreError, StoreOp, StoreReply,
-};
+use crate::model::storage::{CachedRecords, Direction, PageSize, Range, ScanPage, StoreError, StoreOp, StoreReply};
 use crate::model::summary::{Detail, Summarize};
 use crate::protocol::message::{ReadAnswer, Refusal};
-use crate::protocol::read_batch::{COPY_BYTES_MAX, CopiesBuilder};
 use crate::site::Site;
 use crate::site::backlog::{Account, Charge, JOB_BYTES, bytes_of};
 
@@ -349,32 +344,6 @@ impl LocalReplica {
         // The partition's clear must be durable before it hides anything.
         let is_held = is_held || self.unanswered.contains(&self.cleared.commit_of(key));
         !site.out_of_service && !is_held && site.is_whole(site.routing.place_of(key))
-    }
-
-    /// Adds the record to the answer of a batch of release 0.4.0, if [`Self::read`] would answer a read of this epoch
-    /// with a short one at once. `None`: nothing was added.
-    pub(crate) fn copy_cached(
-        &self,
-        key: &RecordKey,
-        epoch: Epoch,
-        copies: &mut CopiesBuilder,
-        site: &Site,
-        storage: &mut dyn CachedRecords,
-    ) -> Option<()> {
-        let bucket = (site.catalog.bucket(key.bucket())).filter(|bucket| bucket.mode == Mode::Available)?;
-        let place = site.routing.place_of(key);
-        let is_own = site.routing.is_in_time(epoch, place) && site.routing.is_replica(site.id, place);
-        if !is_own || key.is_partition_head() || !self.may_show_stored(key, site) {
-            return None;
-        }
-        let cleared_at = self.cleared.at(key);
-        // Only the ordinary path loads a record, so that a cache does not take one read for two.
-        match storage.kept(key, bucket.storage)? {
-            None => copies.push(cleared_at, &[]),
-            Some(Kept::Encoded(stored)) => copies.push(cleared_at, stored),
-            Some(Kept::Decoded(record)) if record.weight() > COPY_BYTES_MAX => None,
-            Some(Kept::Decoded(record)) => copies.push(cleared_at, &codec::encode(record)),
-        }
     }
 
     /// The clock of the last clear of the key's partition and bucket; zero if there was none.

@@ -18,7 +18,7 @@ use crate::protocol::tombstone_gc::GcMessage;
 use crate::site::Site;
 use crate::site::recent_writes::age_ms;
 
-/// Most records in a batch that waits in memory. Nodes of release 0.3.0 take no more.
+/// Most records in a batch that waits in memory.
 pub(super) const LISTED_ENTRIES_MAX: usize = 256;
 /// Most records in a batch of *aged* ones: those that have already waited out the grace period on disk.
 pub(super) const AGED_ENTRIES_MAX: usize = 4_096;

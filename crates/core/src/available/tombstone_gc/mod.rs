@@ -38,13 +38,11 @@ use check::Question;
 use lead::{Lead, Questions};
 use removals::Removals;
 use replica::ReplicaSide;
-use scan::{Scan, proves_age};
+use scan::Scan;
 use walk::Walk;
 
 /// Tombstone GC has its own random generator, so that it does not perturb other random choices.
 const SEED: u64 = 0x7265_6170_696e_6731;
-/// How long a walk pauses when no more batches may start, in milliseconds.
-const FULL_MS: u64 = 10_000;
 /// How soon a run walks again after it dropped a batch or collected a record that hid others, in milliseconds.
 const AGAIN_MS: u64 = 10_000;
 /// Most such repeats, so that a run ends despite an unreadable page or a peer that never answers.
@@ -288,12 +286,7 @@ impl TombstoneGc {
             return;
         }
         leave_for_later(kind, &found, site);
-        if proves_age(site) {
-            self.lead.has_left_young = true;
-        } else {
-            self.runs.miss();
-            self.walk.wait(site.now.time.plus_ms(FULL_MS));
-        }
+        self.lead.has_left_young = true;
     }
 
     fn hear(&mut self, from: NodeId, message: GcMessage, copies: &mut impl Copies, site: &mut Site) {

@@ -9,7 +9,6 @@ use std::sync::Arc;
 use crate::available::tombstone_gc::batch::{AGED_BYTES_MAX, AGED_ENTRIES_MAX, Candidate, retry_ms};
 use crate::available::tombstone_gc::dead::is_dead;
 use crate::available::tombstone_gc::local_data::Copies;
-use crate::base::features;
 use crate::base::id::{ActorId, Place};
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::{Hlc, Time, Wall};
@@ -25,11 +24,6 @@ use crate::site::recent_writes::Age;
 const BATCH_PAGES_MAX: u32 = 16;
 /// How soon a long context is looked at again, in milliseconds.
 const FOLD_AGAIN_MS: u64 = 5 * 60 * 1_000;
-
-/// True if all members can prove a record's age. Otherwise every dead record waits out the grace period in memory.
-pub(super) fn proves_age(site: &Site) -> bool {
-    site.routing.ring().cluster().has_feature(features::UPKEEP)
-}
 
 /// The candidates that a page has yielded.
 #[derive(Debug, Default)]
@@ -104,7 +98,6 @@ impl Scan {
 
     pub(super) fn on_page(&mut self, page: &ScanPage, copies: &impl Copies, site: &mut Site) -> Finds {
         let judge = Judge {
-            proves_age: proves_age(site),
             age: site.age_at(self.place),
             cleared: copies.cleared_at(&site.routing.partitions().head(self.place)),
             wall: site.collection_wall(),
@@ -197,7 +190,6 @@ impl Scan {
 
 /// What the records of one page are judged by.
 struct Judge {
-    proves_age: bool,
     /// The proof, from this replica's recent writes, of which records have been here for the grace period.
     age: Option<Age>,
     /// The clock of the partition's last FLUSHDB.
@@ -227,9 +219,6 @@ impl Judge {
         if let Some((name, field)) = field {
             let is_going = is_dead(name, field, record.as_lww(), self.cleared, self.wall);
             return Verdict::Needed(is_going.then(|| site.garbage_at(Wall(0))));
-        }
-        if !self.proves_age {
-            return Verdict::Listed;
         }
         let clock = record.highest_hlc();
         if let Some(age) = &self.age

@@ -4,7 +4,7 @@
 use std::collections::VecDeque;
 
 use crate::available::tombstone_gc::lead::{Block, Lead};
-use crate::available::tombstone_gc::scan::{Scan, proves_age};
+use crate::available::tombstone_gc::scan::Scan;
 use crate::base::id::NodeId;
 use crate::base::id::{Place, Token};
 use crate::base::mutants::{Mutant, active};
@@ -173,10 +173,8 @@ fn may_collect(place: Place, lead: &mut Lead, site: &Site) -> bool {
     if !active(Mutant::GcWithoutAReplica) {
         away = replicas.iter().map(|replica| replica.node).find(is_away);
     }
-    // Fallbacks (nodes that may keep hints) are asked only after the grace period. So they need not be up yet if
-    // records still have to wait that out in memory.
+    // Fallbacks (nodes that may keep hints) are asked too.
     if away.is_none()
-        && proves_age(site)
         && let Some(part) = site.routing.ring().part(place)
     {
         away = part.fallbacks.iter().copied().find(is_away);

@@ -77,6 +77,7 @@ impl JoinGate<'_> {
         }
         match caller.standing {
             Some(standing) => self.judge_member(caller, standing),
+            None if caller.is_too_old_for(self.cluster) => Err(Rejection::TooOld),
             None => self.judge_joiner(&caller.member),
         }
     }
@@ -85,7 +86,7 @@ impl JoinGate<'_> {
         if standing.cluster != self.cluster.id() {
             return Err(Rejection::OtherCluster);
         }
-        let is_too_old = self.cluster.features() & !caller.member.features != 0;
+        let is_too_old = caller.is_too_old_for(self.cluster);
         if self.cluster.was_removed(standing.node) {
             let has_secrets = self.cluster.is_secured() && !active(Mutant::RemovedGetsSnapshot);
             // A caller whose release is too old could not decode the snapshot.
@@ -122,7 +123,6 @@ impl JoinGate<'_> {
                 let address = holder.map_or("", |(_, holder)| &holder.address);
                 Err(Rejection::NameTaken(member.name.to_string(), address.to_owned()))
             }
-            Arrival::Refused(Refusal::TooOld) => Err(Rejection::TooOld),
             Arrival::Refused(_) => Err(Rejection::Invalid),
         }
     }

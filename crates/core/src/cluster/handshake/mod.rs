@@ -14,15 +14,19 @@ use std::net::IpAddr;
 
 pub use self::bootstrap::{Bootstrap, Next};
 pub use self::join_gate::{JoinDecision, JoinGate, Lesson};
+use crate::base::features;
 use crate::base::id::NodeId;
 use crate::base::limits::MEMBER_TEXT_BYTES_MAX;
-use crate::cluster::{Member, Snapshot};
+use crate::cluster::{Cluster, Member, Snapshot};
 use crate::model::seal::Seals;
 
 /// The version of the protocol between nodes. It rises when commands of the cluster group are applied by other rules.
 pub const PROTOCOL: u32 = 6;
 /// The oldest version that this release works with.
 const PROTOCOL_MIN: u32 = 6;
+
+/// Why a node that this one has called can't serve beside it.
+pub const PEER_TOO_OLD: &str = "its release of Torc is too old to serve beside this one; start it on this release";
 
 /// A node's description of itself.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -78,21 +82,39 @@ pub enum Reply {
     Refused(String),
 }
 
+impl Hello {
+    /// True if its sender's release may not serve in this cluster beside this one. Until the upgrade to the previous
+    /// release is final, nodes of that release use forms that this one has dropped.
+    #[must_use]
+    pub fn is_too_old_for(&self, cluster: &Cluster) -> bool {
+        let needed = if cluster.allows_rolling_upgrade() {
+            cluster.features()
+        } else {
+            features::ALL
+        };
+        needed & !self.member.features != 0
+    }
+
+    /// True if its sender's release is older than the previous one.
+    fn is_below_floor(&self) -> bool {
+        self.version < PROTOCOL_MIN || features::PREVIOUS & !self.member.features != 0
+    }
+}
+
 impl Reply {
-    /// Turns the reply of a node whose protocol is too old into `Wait`. An older node can't know that it is too old, so
+    /// Turns the reply of a node whose release is too old into `Wait`. An older node can't know that it is too old, so
     /// the caller must check.
     #[must_use]
     pub fn checked(self) -> Self {
-        match &self {
-            Self::Linked(its) | Self::Noted(its) | Self::Snapshot(its, _) | Self::NoCluster(its, _)
-                if its.version < PROTOCOL_MIN =>
-            {
-                Self::Wait(format!(
-                    "it speaks protocol {}, and this release needs {PROTOCOL_MIN} or later; upgrade that node",
-                    its.version
-                ))
-            }
-            _ => self,
+        let is_too_old = match &self {
+            Self::Snapshot(its, snapshot) => its.is_below_floor() || its.is_too_old_for(&snapshot.cluster),
+            Self::Linked(its) | Self::Noted(its) | Self::NoCluster(its, _) => its.is_below_floor(),
+            Self::Removed(_) | Self::Wait(_) | Self::Refused(_) => false,
+        };
+        if is_too_old {
+            Self::Wait(PEER_TOO_OLD.into())
+        } else {
+            self
         }
     }
 }
@@ -199,7 +221,7 @@ fn check(own: &Hello, caller: &Hello, seals: &Seals, origin: Origin) -> Result<(
     if caller.cluster != own.cluster {
         return Err(Rejection::OtherName(own.cluster.clone()));
     }
-    if caller.version < PROTOCOL_MIN {
+    if caller.is_below_floor() {
         return Err(Rejection::TooOld);
     }
     // Only a joiner's secret is checked. Members may differ for a while, as a cluster gets its first secret node by

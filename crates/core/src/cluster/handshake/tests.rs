@@ -10,7 +10,7 @@ pub(crate) const CLUSTER_ID: u64 = 77;
 pub(crate) fn joiner(number: u32) -> Hello {
     let member = Member {
         address: format!("10.0.0.{number}:7000").into(),
-        features: 1,
+        features: features::PREVIOUS,
         ..Member::named(&format!("n{number}"))
     };
     Hello {
@@ -219,6 +219,26 @@ fn a_joiner_is_proposed_unless_something_about_it_is_wrong() {
 }
 
 #[test]
+fn the_previous_release_serves_beside_this_one_only_once_the_upgrade_to_it_is_final() {
+    let verdicts = |in_force: u64, release: u64| {
+        let mut snapshot = snapshot(CLUSTER_ID, &[]);
+        snapshot.cluster.features = in_force;
+        let mut hellos = [member(1, snapshot.cluster.epoch(), Some(2)), joiner(9)];
+        hellos.iter_mut().for_each(|hello| hello.member.features = release);
+        let cluster = &snapshot.cluster;
+        let is_taken = |hello| at_n2(|gate| JoinGate { cluster, ..gate }.judge(hello, Origin::Network).is_ok());
+        let [is_linked, may_join] = hellos.each_ref().map(is_taken);
+        let reply = Reply::Snapshot(hellos[0].clone(), Box::new(snapshot));
+        [is_linked, may_join, reply.clone().checked() == reply]
+    };
+    assert_eq!(verdicts(features::PREVIOUS, features::PREVIOUS), [true; 3]);
+    assert_eq!(verdicts(features::OF_0_4, features::PREVIOUS), [false; 3]);
+    assert_eq!(verdicts(features::OF_0_4, features::OF_0_4), [false; 3]);
+    assert_eq!(verdicts(features::OF_0_4, features::ALL), [true; 3]);
+    assert_eq!(verdicts(0, features::ALL), [true; 3]);
+}
+
+#[test]
 fn a_loopback_address_at_either_end_does_only_on_one_machine() {
     for address in ["127.0.0.1:7000", "[::1]:7000", "localhost:7000"] {
         let mut local = joiner(1);
@@ -250,7 +270,15 @@ fn only_a_member_with_a_smaller_id_gets_a_link() {
     ] {
         assert_eq!(judge(caller.clone(), |_| {}), verdict, "{caller:?}");
     }
-    let removed_and_old = judge(member(4, ring, Some(2)), |it| it.member.features = 0);
+    let mut upgraded = snapshot(CLUSTER_ID, &[4]).cluster;
+    upgraded.features = features::ALL;
+    let removed_and_old = at_n2(|gate| {
+        JoinGate {
+            cluster: &upgraded,
+            ..gate
+        }
+        .judge(&member(4, ring, Some(2)), Origin::Network)
+    });
     assert_eq!(removed_and_old, Ok(JoinDecision::Dismiss));
     let elsewhere = |it: &mut Hello| it.standing.as_mut().expect("a member").cluster += 1;
     assert_eq!(judge(member(1, ring, Some(2)), elsewhere), Err(Rejection::OtherCluster));
@@ -278,12 +306,12 @@ fn a_node_describes_its_release_and_leaves_its_capacity_alone() {
         at_n2(|gate| gate.cluster.to_describe(gate.id, &own.member, false)),
         None
     );
-    own.member.features = 3;
+    own.member.features = features::ALL;
     let Some(Command::Describe { member, .. }) = at_n2(|gate| gate.cluster.to_describe(gate.id, &own.member, false))
     else {
         panic!("nothing is proposed");
     };
-    assert_eq!((member.features, member.capacity), (3, 1));
+    assert_eq!((member.features, member.capacity), (features::ALL, 1));
 }
 
 #[test]

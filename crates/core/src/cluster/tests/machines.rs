@@ -1,10 +1,9 @@
-//! Tests of members that share a machine: replicas and voters are kept apart, and releases that know no machines are
-//! shown none.
+//! Tests of members that share a machine: replicas and voters are kept apart.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::base::features::{ALL, UPKEEP};
+use crate::base::features::ALL;
 use crate::base::id::NodeId;
 use crate::cluster::handshake::tests::joiner;
 use crate::cluster::ring::Ring;
@@ -57,7 +56,7 @@ fn replicas_and_fallbacks_lie_on_distinct_machines_while_there_are_enough() {
 
 /// Otherwise the first plan after an upgrade would move data for nothing.
 #[test]
-fn a_cluster_that_names_no_machine_is_placed_as_release_0_3_0_places_it() {
+fn a_cluster_that_names_no_machine_is_placed_as_it_always_was() {
     let places = ["a1", "a1", "a2", "b1", "b1", "b1", "a2"]
         .into_iter()
         .zip([1, 3, 2, 1, 1, 5, 1]);
@@ -130,24 +129,15 @@ fn a_machine_may_stop_only_if_the_others_make_every_quorum() {
 }
 
 #[test]
-fn the_state_names_no_machine_until_every_member_can_read_it() {
-    let old = Member {
-        machine: None,
-        features: ALL & !UPKEEP,
-        ..member(1, 'a')
-    };
-    let mut cluster = Cluster::found(7, 16, vec![old, member(2, 'a')], Bucket::initial());
-    let Arrival::New(join) = cluster.admit(&member(3, 'b')) else {
+fn a_member_that_names_another_machine_asks_for_a_plan() {
+    let members = vec![member(1, 'x'), member(2, 'y')];
+    let mut cluster = Cluster::found(7, 16, members, Bucket::initial());
+    let Arrival::New(join) = cluster.admit(&member(3, 'z')) else {
         panic!("it is new");
     };
     apply(&mut cluster, join);
     let description =
         |cluster: &Cluster, number, machine| cluster.to_describe(NodeId(number), &member(number, machine), false);
-    assert_eq!(description(&cluster, 2, 'a'), None);
-    let upgrade = description(&cluster, 1, 'a').expect("its release is news");
-    apply(&mut cluster, upgrade);
-    assert!(cluster.members().all(|(_, member)| member.machine.is_none()));
-
     for (number, machine) in [(1, 'a'), (2, 'a'), (3, 'b'), (3, 'c')] {
         cluster.mark_settled();
         let command = description(&cluster, number, machine).expect("its machine is news");

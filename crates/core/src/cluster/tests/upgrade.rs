@@ -1,6 +1,6 @@
 //! The upgrade hold, as a sequence of commands.
 
-use crate::base::features::{ALL, OF_0_3, PREVIOUS};
+use crate::base::features::{ALL, OF_0_3, OF_0_4, PREVIOUS};
 use crate::base::id::{BucketId, NodeId};
 use crate::base::limits::BUCKETS_MAX;
 use crate::base::time::Wall;
@@ -151,6 +151,20 @@ fn the_setting_holds_a_single_node_of_any_earlier_release_at_the_previous_one() 
         run(&mut cluster, 1, ALL, true);
         assert_eq!(cluster.upgrade(true), Upgrade::Final);
     }
+}
+
+#[test]
+fn the_first_start_ends_a_hold_of_the_earlier_upgrade() {
+    let mut cluster = founded(&[OF_0_4]);
+    let marker = Bucket {
+        name: "upgrade-hold-0-5".into(),
+        ..upgrade_marker(NOW)
+    };
+    let creation = cluster.to_create(marker, cluster.wanted_by_unused());
+    apply(&mut cluster, creation).unwrap();
+    run(&mut cluster, 1, ALL, false);
+    assert_eq!(cluster.upgrade(false), Upgrade::Final);
+    assert_eq!(cluster.bucket_named("upgrade-hold-0-5"), None);
 }
 
 #[test]

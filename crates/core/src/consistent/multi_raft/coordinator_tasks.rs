@@ -254,7 +254,7 @@ impl Groups {
     }
 
     fn start_in(&self, bucket: BucketId, site: &mut Site) -> Option<(Rc<Map>, JobContext)> {
-        let limits = self.job_limits(site);
+        let limits = self.settings.budget.job_limits();
         Some((self.router.map(bucket)?.clone(), bucket_context(bucket, limits, site)?))
     }
 

@@ -18,7 +18,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 
 use bytes::Bytes;
-use torc_txn::{JobLimits, Languages, TableCache};
+use torc_txn::{Languages, TableCache};
 
 use crate::base::id::{BucketId, GroupId, NodeId, Token};
 use crate::base::limits::GROUP_BYTES_MAX;
@@ -227,10 +227,6 @@ impl Groups {
         for id in self.groups.keys().copied().collect::<Vec<_>>() {
             self.with(id, site, &event);
         }
-    }
-
-    fn job_limits(&self, site: &Site) -> JobLimits {
-        self.settings.budget.job_limits(site.routing.ring().cluster())
     }
 
     /// True if a job that this node has run may yet be committed, and have messages to publish.

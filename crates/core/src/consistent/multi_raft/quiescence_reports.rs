@@ -6,7 +6,6 @@
 
 use std::collections::BTreeMap;
 
-use crate::base::features;
 use crate::base::id::{GroupId, NodeId};
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
@@ -61,8 +60,7 @@ impl Groups {
         let now = site.now.time;
         self.reports.stalls.record_awake(now);
         let is_due = (self.reports.sent_at).is_none_or(|at| at.next_multiple_of_ms(REPORT_MS) <= now);
-        let is_understood = site.routing.ring().cluster().has_feature(features::UPKEEP);
-        if !is_due || !is_understood || active(Mutant::QuiescenceUnreported) {
+        if !is_due || active(Mutant::QuiescenceUnreported) {
             return;
         }
         self.reports.sent_at = Some(now);

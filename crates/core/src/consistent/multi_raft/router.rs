@@ -169,9 +169,9 @@ impl Groups {
     }
 
     fn refusal_of(&self, request: &Request, deadline: Time, site: &Site) -> Option<Cause> {
-        let bytes_max = self.job_limits(site).job_bytes;
+        let bytes_max = self.settings.budget.job_limits().job_bytes;
         Some(match site.catalog.bucket(request.bucket) {
-            Some(bucket) if let Some(cause) = self.language_mismatch(bucket, request.job.language(), site) => cause,
+            Some(bucket) if let Some(cause) = self.language_mismatch(bucket, request.job.language()) => cause,
             Some(bucket) if bucket.mode == Mode::Consistent && deadline <= site.now.time => {
                 let needed = bucket.n / 2 + 1;
                 let answered = 0;
@@ -194,12 +194,10 @@ impl Groups {
     }
 
     /// Why a job in this language can't run in the bucket.
-    fn language_mismatch(&self, bucket: &Bucket, language: LanguageId, site: &Site) -> Option<Cause> {
+    fn language_mismatch(&self, bucket: &Bucket, language: LanguageId) -> Option<Cause> {
         let name = &bucket.name;
         if language == FEED_LANGUAGE {
-            let text = "watches and backups can be used once all nodes are upgraded";
-            let has_feed = site.routing.ring().cluster().has_feature(features::FEED);
-            return (!has_feed).then(|| Cause::Unavailable(text.into()));
+            return None;
         }
         if language == bucket.language() {
             let lacks = || Cause::Unavailable(format!("this node can't run the commands of bucket '{name}'"));

@@ -8,7 +8,6 @@ use std::collections::BTreeMap;
 
 use torc_txn::groups::{CoordinatorTask, RecoveryAction};
 
-use crate::base::features;
 use crate::base::id::{BucketId, GroupId};
 use crate::base::limits::GROUPS_MAX;
 use crate::base::time::Time;
@@ -187,7 +186,7 @@ impl Groups {
     /// behind.
     fn order_lost_splits(&mut self, site: &Site) {
         let cluster = site.routing.ring().cluster();
-        if site.now.time < self.splits.reorder_at || !cluster.has_feature(features::SPLIT_RECOVERY) {
+        if site.now.time < self.splits.reorder_at {
             return;
         }
         self.splits.reorder_at = site.now.time.plus_ms(REORDER_MS);

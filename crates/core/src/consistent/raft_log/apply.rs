@@ -1,6 +1,5 @@
 //! Applies committed entries to the state machine: several entries go to the store as one batch.
 
-use crate::base::features;
 use crate::base::mutants::{Mutant, active};
 use crate::consistent::raft_log::RaftLog;
 use crate::consistent::records;
@@ -44,7 +43,6 @@ impl RaftLog {
             bucket: self.bucket(),
             entries,
             records,
-            may_refer: site.routing.ring().cluster().has_feature(features::APPLY_MARKERS),
         }));
         self.commits.push_back((Some(token), upto));
         self.applied = upto;

@@ -1,7 +1,7 @@
 //! Snapshot transfers between members that have damage. A source ends its page before the first record that it can't
 //! give. If that leaves nothing, the page says that the source lacks the record too. Once all other voters have said
-//! so, the record is *lost*. Later pages name it, and the member that pulls marks it as lost on its own disk, so that it
-//! never reads as absent.
+//! so, the record is *lost*. Later pages name it, and the member that pulls marks it as lost on its own disk, so that
+//! it never reads as absent.
 //!
 //! A member with damage skips a range that no voter gives, and returns to it after all others. So if that range is lost
 //! for good, every member has all the remaining records, whichever of them a rescue chooses.
@@ -127,7 +127,7 @@ pub(super) fn empty_page(end: Bytes) -> Pulled {
 }
 
 /// The answer of a source that lacks the records from the pull's start up to `until`. If the pull reaches further, the
-/// page names `until` as its only record. Release 0.4.0 takes such a page for a refusal.
+/// page names `until` as its only record.
 pub(super) fn lacking_page(pull: &Pull, until: Bytes) -> Pulled {
     let mut page = empty_page(pull.start.clone());
     if until < pull.end {

@@ -17,7 +17,6 @@ use bytes::Bytes;
 use torc_txn::CopyProgress;
 use torc_txn::names::is_name;
 
-use crate::base::features;
 use crate::base::id::{NodeId, Token};
 use crate::base::limits::{PULL_BYTES_MAX, STEP_RECORDS_MAX};
 use crate::base::mutants::{Mutant, active};
@@ -240,9 +239,7 @@ impl SnapshotTransfer {
         if is_first {
             self.pacing.transfer_began_at.set(now);
         }
-        let may_compare = site.routing.ring().cluster().has_feature(features::SPLITS);
-        let wanted = if may_compare { raft_log.wanted() } else { None };
-        match wanted {
+        match raft_log.wanted() {
             // No other member can give the record, but the failure to read it may have passed.
             _ if !raft_log.has_others() && damage::wants_one_record(raft_log) => {
                 raft_log.is_paused = true;
@@ -513,8 +510,5 @@ fn page_records(last_read: &mut Option<(Time, u64)>, raft_log: &RaftLog, site: &
     let recent = last.filter(|(at, _)| site.now.time <= at.plus_ms(2 * LOST_MS));
     let applied = recent.map_or(0, |(_, before)| raft_log.applied_records - before);
     let (bearable, _) = page_at(site.background.transfers.share(), STEP_RECORDS_MAX, PULL_BYTES_MAX);
-    // A member of release 0.3.0 refuses the digests of a longer page.
-    let may_grow = site.routing.ring().cluster().has_feature(features::UPKEEP);
-    let records_max = if may_grow { PAGE_RECORDS_MAX } else { STEP_RECORDS_MAX };
-    (2 * applied).clamp(bearable.into(), records_max.into()) as u32
+    (2 * applied).clamp(bearable.into(), PAGE_RECORDS_MAX.into()) as u32
 }

@@ -5,7 +5,6 @@
 
 use std::collections::BTreeMap;
 
-use crate::base::features;
 use crate::base::id::NodeId;
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
@@ -52,7 +51,7 @@ impl Rooms {
         self.ask_at = now.plus_ms(ASK_MS);
         self.of_peers.retain(|_, (_, until)| now < *until);
         let peers = Vec::from_iter(site.peers.up());
-        if !peers.is_empty() && site.routing.ring().cluster().has_feature(features::UPKEEP) {
+        if !peers.is_empty() {
             site.send(&peers, Message::Presence(RegistryMessage::AskRoom));
         }
     }

@@ -13,14 +13,10 @@ use bytes::Bytes;
 use smallvec::SmallVec;
 
 use crate::base::cursor::{Cursor, Malformed};
-use crate::base::id::{BucketId, Epoch, NodeId, OpId, PartitionId};
-use crate::base::packed::Packed;
+use crate::base::id::{BucketId, NodeId, PartitionId};
 use crate::base::time::Hlc;
 use crate::model::causality::{Record, codec};
 use crate::model::key::RecordKey;
-use crate::model::storage::Space;
-use crate::protocol::message::{BATCH_WRITES_MAX, BatchedWrite};
-use crate::protocol::read_batch::BATCH_READS_MAX;
 use crate::protocol::wire::WireError;
 
 const SESSION_BYTES: usize = 12;
@@ -76,80 +72,6 @@ pub(super) fn records(list: &Bytes) -> Result<Vec<(RecordKey, Arc<Record>)>, Wir
         records.push(record(list, &mut cursor)?);
     }
     Ok(records)
-}
-
-/// Encodes the writes of a batch.
-pub(super) fn push_writes(writes: &[BatchedWrite]) -> Bytes {
-    let mut out = Vec::with_capacity(
-        writes
-            .iter()
-            .map(|write| bytes_expected(&write.key, &write.record))
-            .sum(),
-    );
-    for write in writes {
-        out.extend_from_slice(&write.op.0.to_le_bytes());
-        out.extend_from_slice(&write.epoch.0.to_le_bytes());
-        out.push((write.space == Space::NotNeeded).into());
-        push_record(&write.key, &write.record, &mut out);
-    }
-    Bytes::from(out)
-}
-
-/// Decodes the writes of a batch. Values are slices of the frame.
-pub(super) fn writes(list: &Bytes) -> Result<Vec<BatchedWrite>, WireError> {
-    let mut cursor = Cursor::new(list);
-    let mut writes = Vec::new();
-    while cursor.left() > 0 {
-        let op = OpId(cursor.u64()?);
-        let epoch = Epoch(cursor.u64()?);
-        let space = Space::of_write(bool::unpack(&mut cursor)?);
-        let (key, record) = record(list, &mut cursor)?;
-        if writes.len() == BATCH_WRITES_MAX {
-            return Err(WireError::Malformed);
-        }
-        writes.push(BatchedWrite {
-            op,
-            epoch,
-            space,
-            key,
-            record,
-        });
-    }
-    Ok(writes)
-}
-
-/// Encodes the reads of a batch.
-pub(super) fn push_reads(reads: &[(Epoch, RecordKey)]) -> Bytes {
-    let mut out = Vec::with_capacity(reads.iter().map(|(_, key)| 12 + key.as_bytes().len()).sum());
-    for (epoch, key) in reads {
-        out.extend_from_slice(&epoch.0.to_le_bytes());
-        push_item(key.as_bytes(), &mut out);
-    }
-    Bytes::from(out)
-}
-
-pub(super) fn reads(list: &Bytes) -> Result<Vec<(Epoch, RecordKey)>, Malformed> {
-    let mut cursor = Cursor::new(list);
-    let mut reads = Vec::new();
-    while cursor.left() > 0 {
-        if reads.len() == BATCH_READS_MAX {
-            return Err(Malformed);
-        }
-        reads.push((Epoch(cursor.u64()?), key(&mut cursor)?));
-    }
-    Ok(reads)
-}
-
-/// Encodes the operations whose writes of a batch are done.
-pub(super) fn push_ops(ops: &[OpId]) -> Bytes {
-    Bytes::from(Vec::from_iter(ops.iter().flat_map(|op| op.0.to_le_bytes())))
-}
-
-pub(super) fn ops(list: &Bytes) -> Result<Vec<OpId>, Malformed> {
-    match list.as_chunks() {
-        (ops, []) if ops.len() <= BATCH_WRITES_MAX => Ok(ops.iter().map(|op| OpId(u64::from_le_bytes(*op))).collect()),
-        _ => Err(Malformed),
-    }
 }
 
 fn bytes_expected(key: &RecordKey, record: &Record) -> usize {

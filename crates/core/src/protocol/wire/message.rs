@@ -15,9 +15,8 @@ use crate::model::summary::Summary;
 use crate::protocol::client_registry;
 use crate::protocol::message::{
     Boot, BootReply, Envelope, Forward, ForwardReply, Generations, Message, Pull, PullReply, Read, ReadAnswer,
-    ReadReply, Refusal, Refused, WriteBatch, WriteRecords, WriteReply, WriteResult,
+    ReadReply, Refusal, Refused, WriteRecords, WriteReply, WriteResult,
 };
-use crate::protocol::read_batch::{Copies, ReadBatch, ReadBatchReply};
 use crate::protocol::wire::read::{pack_read, unpack_want};
 use crate::protocol::wire::{
     EncodeError, Frame, WireError, anti_entropy, bundle, cluster, command, counted, gossip, handshake, lists, outcome,
@@ -70,21 +69,8 @@ fn unpack_message(body: v1::Body) -> Result<Message, WireError> {
             want: unpack_want(read)?,
         }),
         v1::Body::ReadReply(reply) => Message::ReadReply(unpack_read_reply(reply)?),
-        v1::Body::ReadBatch(batch) => Message::ReadBatch(ReadBatch {
-            op: OpId(batch.op),
-            reads: lists::reads(&batch.list)?,
-        }),
-        v1::Body::ReadBatchReply(reply) => Message::ReadBatchReply(ReadBatchReply {
-            op: OpId(reply.op),
-            copies: Copies::checked(reply.list).ok_or(WireError::Malformed)?,
-        }),
         v1::Body::Write(write) => unpack_write(&write)?,
         v1::Body::WriteReply(reply) => Message::WriteReply(unpack_write_reply(reply)?),
-        v1::Body::WriteBatch(batch) => Message::WriteBatch(WriteBatch {
-            sessions: lists::sessions(&batch.session_list)?,
-            writes: lists::writes(&batch.write_list)?,
-        }),
-        v1::Body::WriteBatchReply(list) => Message::WriteBatchReply(lists::ops(&list)?),
         v1::Body::Forward(forward) => Message::Forward(Forward {
             op: OpId(forward.op),
             number: forward.number,
@@ -124,7 +110,7 @@ fn unpack_message(body: v1::Body) -> Result<Message, WireError> {
             epoch: Epoch(pull.epoch),
             op: OpId(pull.op),
             held: pull.held,
-            bytes_per_second: pull.bytes_per_second,
+            bytes_per_second: pull.bytes_per_second.unwrap_or(0),
             range: unpack_range(pull.range.ok_or(WireError::Malformed)?),
         }),
         v1::Body::PullReply(reply) => Message::PullReply(PullReply {
@@ -136,7 +122,7 @@ fn unpack_message(body: v1::Body) -> Result<Message, WireError> {
             lost: unpack_lost(&reply.lost_list)?,
             failed: reply.is_failed,
             has_clients: reply.has_clients,
-            bytes_per_second: reply.bytes_per_second,
+            bytes_per_second: reply.bytes_per_second.unwrap_or(0),
             generation: Generation {
                 pinned: counted(reply.pinned)?,
                 collected: counted(reply.collected)?,
@@ -189,14 +175,6 @@ fn pack_message(message: &Message) -> Result<v1::Body, EncodeError> {
             counted: reply.answer.summary.as_ref().map_or(0, |summary| summary.counted),
             attempt: u32::from(reply.attempt),
         }),
-        Message::ReadBatch(batch) => v1::Body::ReadBatch(v1::OpWithList {
-            op: batch.op.0,
-            list: lists::push_reads(&batch.reads),
-        }),
-        Message::ReadBatchReply(reply) => v1::Body::ReadBatchReply(v1::OpWithList {
-            op: reply.op.0,
-            list: reply.copies.to_bytes(),
-        }),
         Message::Write(write) => v1::Body::Write(pack_write(write)),
         Message::RelayWrite(write) => v1::Body::Write(v1::Write {
             is_to_relay: true,
@@ -207,11 +185,6 @@ fn pack_message(message: &Message) -> Result<v1::Body, EncodeError> {
             ..pack_write(write)
         }),
         Message::WriteReply(reply) => v1::Body::WriteReply(pack_write_reply(reply)),
-        Message::WriteBatch(batch) => v1::Body::WriteBatch(v1::WriteBatch {
-            session_list: lists::push_sessions(&batch.sessions),
-            write_list: lists::push_writes(&batch.writes),
-        }),
-        Message::WriteBatchReply(ops) => v1::Body::WriteBatchReply(lists::push_ops(ops)),
         Message::Forward(forward) => v1::Body::Forward(Box::new(command::pack(forward)?)),
         Message::ForwardReply(reply) => v1::Body::ForwardReply(Box::new(outcome::pack(reply)?)),
         Message::Refused(refused) => v1::Body::Refused(v1::Refused {
@@ -234,7 +207,7 @@ fn pack_message(message: &Message) -> Result<v1::Body, EncodeError> {
             epoch: pull.epoch.0,
             op: pull.op.0,
             held: pull.held.clone(),
-            bytes_per_second: pull.bytes_per_second,
+            bytes_per_second: Some(pull.bytes_per_second),
             range: Some(pack_range(&pull.range)),
         }),
         Message::PullReply(reply) => v1::Body::PullReply(v1::PullReply {
@@ -246,7 +219,7 @@ fn pack_message(message: &Message) -> Result<v1::Body, EncodeError> {
             lost_list: reply.lost.encode().into(),
             is_failed: reply.failed,
             has_clients: reply.has_clients,
-            bytes_per_second: reply.bytes_per_second,
+            bytes_per_second: Some(reply.bytes_per_second),
             pinned: reply.generation.pinned,
             collected: reply.generation.collected,
             collected_epoch: reply.generation.epoch.0,

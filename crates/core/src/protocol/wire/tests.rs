@@ -18,10 +18,7 @@ use crate::model::command::{Command, Get, Options, Target};
 use crate::model::key::RecordKey;
 use crate::model::outcome::Outcome;
 use crate::model::storage::{Range, Space};
-use crate::protocol::message::{
-    BATCH_WRITES_MAX, BatchedWrite, BootReply, Envelope, Forward, ForwardReply, Message, Pull, WriteBatch, WriteRecords,
-};
-use crate::protocol::read_batch::{BATCH_READS_MAX, CopiesBuilder, ReadBatch, ReadBatchReply};
+use crate::protocol::message::{BootReply, Envelope, Forward, ForwardReply, Message, Pull, WriteRecords};
 use crate::protocol::wire::arbitrary::envelope;
 use crate::protocol::wire::{
     EncodeError, Frame, FrameDecoder, HEADER_BYTES, VERSION, WireError, decode, encode, encode_frame, v1,
@@ -86,68 +83,6 @@ fn frames_have_these_bytes_for_ever() {
          1a0c07000000080000000000000022340f0000000000000100000000000000056b00011d000000010100000000000000000000000000\
          0000000000000000000093b6ca8930013803"
     );
-}
-
-/// Only the body is shown, which follows the envelope's fields.
-#[test]
-fn batches_of_writes_have_these_bytes_for_ever() {
-    let body = |message| hex(&framed(&Envelope { message, ..pulse() })[41..]);
-    let write = BatchedWrite {
-        op: OpId(9),
-        epoch: Epoch(3),
-        space: Space::NotNeeded,
-        key: RecordKey::new(BucketId(1), 5, b"k", b""),
-        record: Arc::new(Record::Lww(LwwRecord::default())),
-    };
-    let batch = |count| {
-        Message::WriteBatch(WriteBatch {
-            sessions: [(NodeId(7), 8)].into_iter().collect(),
-            writes: vec![write.clone(); count],
-        })
-    };
-    assert_eq!(
-        body(batch(1)),
-        "f201550a0c07000000080000000000000012450900000000000000030000000000000001\
-         0f0000000000000100000000000000056b00011d0000000101000000000000000000000000000000000000000000000093b6ca89"
-    );
-    assert_eq!(body(Message::WriteBatchReply(vec![OpId(9)])), "fa01080900000000000000");
-    for (count, is_read) in [(BATCH_WRITES_MAX, true), (BATCH_WRITES_MAX + 1, false)] {
-        for message in [batch(count), Message::WriteBatchReply(vec![OpId(9); count])] {
-            let mut out = BytesMut::new();
-            encode(&Envelope { message, ..pulse() }, &mut out).expect("small");
-            assert_eq!(decode(out.freeze()).is_ok(), is_read);
-        }
-    }
-}
-
-#[test]
-fn batches_of_reads_have_these_bytes_for_ever() {
-    let body = |message| hex(&framed(&Envelope { message, ..pulse() })[41..]);
-    let op = OpId(9);
-    let read = (Epoch(3), RecordKey::new(BucketId(1), 5, b"k", b""));
-    let batch = |count| {
-        let reads = vec![read.clone(); count];
-        Message::ReadBatch(ReadBatch { op, reads })
-    };
-    assert_eq!(
-        body(batch(1)),
-        "820226090900000000000000121b03000000000000000f0000000000000100000000000000056b0001"
-    );
-    let mut copies = CopiesBuilder::default();
-    copies.push_unknown();
-    copies.push(Hlc(7), b"");
-    copies.push(Hlc(7), b"form");
-    let copies = copies.finish();
-    assert_eq!(
-        body(Message::ReadBatchReply(ReadBatchReply { op, copies })),
-        "8a02220909000000000000001217000807000000000000000c0700000000000000666f726d"
-    );
-    for (count, is_read) in [(BATCH_READS_MAX, true), (BATCH_READS_MAX + 1, false)] {
-        let message = batch(count);
-        let mut out = BytesMut::new();
-        encode(&Envelope { message, ..pulse() }, &mut out).expect("small");
-        assert_eq!(decode(out.freeze()).is_ok(), is_read);
-    }
 }
 
 /// The node in question would have to take a higher boot number, and there is none.
@@ -259,7 +194,7 @@ fn a_frame_longer_than_allowed_is_refused_before_it_is_read() {
     );
     let envelope = Envelope {
         message: Message::Pull(Pull {
-            bytes_per_second: None,
+            bytes_per_second: 0,
             held: Vec::new(),
             epoch: Epoch(0),
             op: OpId(1),
@@ -283,7 +218,7 @@ fn a_frame_longer_than_allowed_is_refused_before_it_is_read() {
     };
     let envelope = Envelope {
         message: Message::Pull(Pull {
-            bytes_per_second: None,
+            bytes_per_second: 0,
             held: Vec::new(),
             epoch: Epoch(0),
             op: OpId(1),

@@ -17,8 +17,7 @@ const OUTSTANDING: u32 = 3;
 const CLEAR: u32 = 4;
 const GC: u32 = 5;
 const FOLD: u32 = 6;
-/// An `Ask` for records that the receiver has held for the whole grace period. It is a kind of its own, because an
-/// older release would ignore a new field, and confirm younger records too.
+/// An `Ask` for records that the receiver has held for the whole grace period.
 const ASK_AGED: u32 = 7;
 
 /// The bytes of a node's id and its actor epoch.

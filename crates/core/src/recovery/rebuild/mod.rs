@@ -81,7 +81,7 @@ impl Pulling {
             op: self.op,
             epoch: site.routing.epoch_at(place),
             range: self.range.clone(),
-            bytes_per_second: Some(self.bytes_per_second),
+            bytes_per_second: self.bytes_per_second,
             held,
         };
         site.send(&[self.from], Message::Pull(pull));
@@ -405,9 +405,7 @@ impl Rebuild {
             in_flight_bytes: (cost + pulling.own_bytes / HELD_PARTS) * (self.pulling.len() as u64 + 1),
         };
         self.link.on_page(trip, background.controller.is_felt(now));
-        // A source of release 0.3.0 names no rate, and gets the floor if it has clients.
-        let is_spared = reply.has_clients && !active(Mutant::OldSourceNotSpared);
-        self.of_source = reply.bytes_per_second.or(is_spared.then_some(0));
+        self.of_source = Some(reply.bytes_per_second);
         let pause_us = microseconds_at(self.rate(site), cost + pulling.own_bytes / HELD_PARTS);
         self.share.end(pulling.share_us, pause_us);
     }

@@ -205,7 +205,7 @@ impl Replacement {
             epoch: site.routing.epoch_at(page.place),
             range: page.range.clone(),
             held: Vec::new(),
-            bytes_per_second: Some(site.background.transfers.share()),
+            bytes_per_second: site.background.transfers.share(),
         };
         page.stage = Stage::Pulling(from, pull.op);
         site.send(&[from], Message::Pull(pull));

@@ -163,9 +163,6 @@ impl Engine {
                 .set_spare(self.budget.clients(self.held_bytes()));
             let controller = &self.node.background().controller;
             self.store.set_has_clients(controller.is_felt(self.now.time));
-            if self.shared.ring().cluster().has_feature(features::RELEASE_0_5) {
-                self.store.allow_newest_format();
-            }
         }
         self.share.holds(self.node.read_budget_taken());
         self.update_memory_budget();
@@ -563,9 +560,9 @@ impl Engine {
                 let refused = self.links.send(&[node], &unknown);
                 debug_assert!(refused.is_empty(), "a short outcome is always queued");
             } else {
-                let ops = envelope.message.awaited_ops().flatten();
+                let op = envelope.message.awaited_op().flatten();
                 let attempt = envelope.message.attempt();
-                self.unsent.extend(ops.map(|op| Input::Unsent { node, op, attempt }));
+                self.unsent.extend(op.map(|op| Input::Unsent { node, op, attempt }));
             }
         }
         // A Raft group batches its messages itself, so they are sent at once.

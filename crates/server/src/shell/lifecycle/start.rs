@@ -62,6 +62,7 @@ async fn run(config: Config, log: Log, args: &ServeArgs) -> anyhow::Result<ExitC
     allocator::tune(config.memory_max.0);
     tokio::task::spawn_local(log.reopen_at(signal(SignalKind::hangup())?));
     let security = Security::start(&config)?;
+    peers::check_first_start(&config, &security).await?;
     // Bind before opening the store. A start that fails after that counts as a crash, and the node must then write
     // under a new identity (an actor epoch), which adds an entry to the version vectors of the keys that it writes.
     let mut ports = Ports::bind(&config)?;

@@ -16,7 +16,6 @@ use torc_core::base::time::Time;
 use torc_core::cluster::{Cluster, LinkSecurity};
 use torc_core::model::outcome::{Cause, Certainty, Failure, Outcome};
 use torc_core::protocol::message::{Envelope, ForwardReply, Message, Read, Urgency};
-use torc_core::protocol::read_batch::ReadBatch;
 use torc_core::protocol::wire::encode_frame;
 
 use outgoing::Outgoing;
@@ -355,7 +354,7 @@ impl Links {
     /// the connection can carry waits. Returns what is to be handled now.
     pub fn postpone(&mut self, from: NodeId, envelope: Box<Envelope>, now: Time) -> Postponed {
         let op = match &envelope.message {
-            Message::Read(Read { op, .. }) | Message::ReadBatch(ReadBatch { op, .. }) => op,
+            Message::Read(Read { op, .. }) => op,
             Message::Compare(compare) if compare.wants_answers => &compare.op,
             _ => return Postponed::No(envelope),
         };
@@ -446,9 +445,7 @@ pub enum Resumed {
 /// messages, so no client can fill a queue.
 fn bytes_max(message: &Message, bytes: usize, queue_bytes_max: usize) -> Option<usize> {
     match message {
-        Message::ReadReply(_) | Message::CompareReply(_) | Message::ReadBatchReply(_) if bytes > LONG_ANSWER_BYTES => {
-            Some(queue_bytes_max / 4)
-        }
+        Message::ReadReply(_) | Message::CompareReply(_) if bytes > LONG_ANSWER_BYTES => Some(queue_bytes_max / 4),
         // A write without an operation id is a repair, for which nobody waits. If it is refused, anti-entropy makes up
         // for it.
         Message::Write(write) if write.op.is_none() => Some(queue_bytes_max / 4),
@@ -458,12 +455,9 @@ fn bytes_max(message: &Message, bytes: usize, queue_bytes_max: usize) -> Option<
         | Message::Compare(_)
         | Message::CompareReply(_)
         | Message::ReadReply(_)
-        | Message::ReadBatch(_)
-        | Message::ReadBatchReply(_)
         | Message::Write(_)
         | Message::RelayWrite(_)
         | Message::RelayedWrite(..)
-        | Message::WriteBatch(_)
         | Message::Forward(_) => Some(queue_bytes_max / 4 * 3),
         Message::ForwardReply(_) if bytes > SHORT_OUTCOME_BYTES => Some(queue_bytes_max / 4 * 3),
         // A refused piece of a snapshot is asked for again.
@@ -473,7 +467,6 @@ fn bytes_max(message: &Message, bytes: usize, queue_bytes_max: usize) -> Option<
         // Refusing is safe: a peer that misses a change of subscriptions copies the whole registry.
         Message::Presence(_) => Some(queue_bytes_max / 4),
         Message::WriteReply(_)
-        | Message::WriteBatchReply(_)
         | Message::ForwardReply(_)
         | Message::Refused(_)
         | Message::Boot(_)
@@ -496,7 +489,6 @@ pub(crate) fn waiting_for(reply: &Message) -> Option<OpId> {
     match reply {
         Message::ReadReply(reply) => Some(reply.op),
         Message::CompareReply(reply) => Some(reply.op),
-        Message::ReadBatchReply(reply) => Some(reply.op),
         Message::PullReply(reply) => Some(reply.op),
         _ => None,
     }

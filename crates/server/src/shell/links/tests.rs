@@ -134,20 +134,6 @@ fn reads_of_a_peer_wait_in_order_while_earlier_answers_have_not_left() {
 }
 
 #[test]
-fn a_batch_of_reads_is_refused_where_a_single_read_would_wait() {
-    let (mut links, peer, _outgoing) = linked();
-    let op = OpId(7);
-    let reads = Vec::new();
-    let batch = Box::new(envelope(Message::ReadBatch(ReadBatch { op, reads })));
-    assert!(matches!(links.postpone(peer, batch.clone(), Time(0)), Postponed::No(_)));
-    assert!(links.send(&[peer], &answer(QUEUE_BYTES_MAX / 7)).is_empty());
-    assert!(matches!(
-        links.postpone(peer, batch, Time(0)),
-        Postponed::Full(OpId(7), 0)
-    ));
-}
-
-#[test]
 fn a_comparison_is_refused_on_a_crowded_link_only_if_it_wants_answers() {
     let (mut links, peer, _outgoing) = linked();
     assert!(links.send(&[peer], &answer(QUEUE_BYTES_MAX / 7)).is_empty());

@@ -30,6 +30,11 @@ fn operations(node: &Node, exposition: &mut Exposition) {
             stats.read_repairs,
         ),
         (
+            "torc_batched_reads_restarted",
+            "Always 0, since no read is batched in a way that can make it start over",
+            0,
+        ),
+        (
             "torc_write_backs",
             "Strict reads that wrote back before they answered",
             stats.write_backs,

@@ -135,6 +135,9 @@ pub fn resume(config: &Config, id: NodeId, cluster: &Cluster) -> anyhow::Result<
              and join anew"
         );
     }
+    if cluster.to_end_earlier_hold().is_some() && !cluster.allows_rolling_upgrade() {
+        tracing::warn!("this start ends the hold of the upgrade to 0.5.0: the cluster can't go back to 0.4.0 any more");
+    }
     if config.upgrade_hold && cluster.upgrade(true) == Upgrade::Final {
         tracing::warn!("`upgrade_hold` has no effect until the next release: the upgrade to this one is final");
     }
@@ -187,12 +190,7 @@ async fn find_cluster(
                     "this node founds a cluster"
                 );
                 let mut buckets = config.first_buckets(&members);
-                if members
-                    .iter()
-                    .all(|member| member.features & features::RELEASE_0_5 != 0)
-                {
-                    buckets.iter_mut().for_each(Bucket::let_ttl_cover_all);
-                }
+                buckets.iter_mut().for_each(Bucket::let_ttl_cover_all);
                 let mut cluster = Cluster::found(seed(), config.partitions, members, buckets);
                 // A node that takes only TLS has reached all founders over TLS, so the cluster is secured from the
                 // start.
@@ -219,7 +217,7 @@ async fn find_cluster(
     }
 }
 
-fn policy(config: &Config, security: &Security) -> TransportPolicy {
+pub(super) fn policy(config: &Config, security: &Security) -> TransportPolicy {
     TransportPolicy {
         trust: security.peer_trust(),
         takes_plain: !config.is_tls_only(),

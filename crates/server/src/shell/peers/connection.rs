@@ -9,7 +9,6 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt, ReadHalf, WriteHalf};
 use tokio::net::TcpStream;
 use tokio::task::yield_now;
 use tokio::time::sleep;
-use torc_core::base::features;
 use torc_core::base::id::NodeId;
 use torc_core::cluster::LinkSecurity;
 use torc_core::protocol::effect::ARRIVING_MS;
@@ -149,14 +148,10 @@ async fn watch(heard: &Cell<Instant>) -> anyhow::Result<!> {
 }
 
 async fn write(shell: &Shell, node: NodeId, outgoing: &Outgoing, mut writer: WriteHalf<Stream>) -> anyhow::Result<!> {
-    let mut awaits_chunks = true;
+    if is_remote(shell, node) {
+        outgoing.use_chunks();
+    }
     while let Some(buffer) = outgoing.next().await {
-        if awaits_chunks && let Some(is_remote) = is_remote(shell, node) {
-            awaits_chunks = false;
-            if is_remote {
-                outgoing.use_chunks();
-            }
-        }
         writer.write_all(&buffer).await?;
         writer.flush().await?;
         outgoing.recycle(buffer);
@@ -174,11 +169,10 @@ async fn write(shell: &Shell, node: NodeId, outgoing: &Outgoing, mut writer: Wri
     std::future::pending().await
 }
 
-/// True if the peer is in another data centre. `None` until all nodes can read chunks.
-fn is_remote(shell: &Shell, node: NodeId) -> Option<bool> {
+/// True if the peer is in another data centre.
+fn is_remote(shell: &Shell, node: NodeId) -> bool {
     let ring = shell.shared.ring();
-    let is_remote = ring.dc_of(node) != ring.dc_of(shell.shared.id);
-    ring.cluster().has_feature(features::RELEASE_0_5).then_some(is_remote)
+    ring.dc_of(node) != ring.dc_of(shell.shared.id)
 }
 
 /// Sets the socket options of a peer connection: messages leave at once, and on Linux a peer that stops acknowledging

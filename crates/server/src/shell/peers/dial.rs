@@ -8,7 +8,7 @@ use anyhow::{bail, ensure};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 use torc_core::base::id::NodeId;
-use torc_core::cluster::handshake::{Hello, Lesson, Reply};
+use torc_core::cluster::handshake::{Hello, Lesson, PEER_TOO_OLD, Reply};
 use torc_core::cluster::{Snapshot, Unready};
 use torc_host::config::peer_address;
 
@@ -157,6 +157,10 @@ async fn call(
             bail!("{why}")
         }
     };
+    if hello.is_too_old_for(membership.shell.shared.ring().cluster()) {
+        turned_away(PEER_TOO_OLD);
+        bail!(PEER_TOO_OLD);
+    }
     let peer = membership.meet(&hello);
     ensure!(to.is_none() || peer == to, "node '{}' answers there", hello.member.name);
     let may_share = membership

@@ -9,6 +9,7 @@ mod accept;
 mod bootstrap;
 mod connection;
 mod dial;
+mod first_start;
 mod handshake;
 mod join_check;
 mod remembered;
@@ -22,7 +23,6 @@ use std::rc::Rc;
 use tokio::net::TcpListener;
 use tokio::sync::Notify;
 use tokio::task::spawn_local;
-use torc_core::base::features;
 use torc_core::base::id::NodeId;
 use torc_core::cluster::handshake::{Hello, JoinGate, Standing};
 use torc_core::cluster::ring::Ring;
@@ -37,6 +37,7 @@ use crate::shell::clients;
 use crate::shell::state::Shell;
 use crate::shell::system::random::seed;
 pub use bootstrap::{enter, resume};
+pub use first_start::check_first_start;
 pub use join_check::JoinCheck;
 pub use remembered::knows_others;
 
@@ -147,15 +148,6 @@ impl Membership {
 
     /// Keeps this node's address, machine and release up to date in the cluster state.
     async fn describe(self: Rc<Self>) {
-        let is_upgraded = self.shell.shared.ring().cluster().has_feature(features::UPKEEP);
-        if let Some(machine) = self.own.member.machine.as_deref()
-            && !is_upgraded
-        {
-            tracing::warn!(
-                machine,
-                "the configured `machine` has no effect until all members are upgraded, so replicas may share it"
-            );
-        }
         let mut rings = self.shell.shared.rings();
         loop {
             let order = RepeatedProposal::new(DESCRIBE_EVERY_MS, || self.own_proposal());

@@ -43,4 +43,3 @@ fn list_the_surface() {
     std::fs::create_dir_all(path.parent().expect("a folder")).expect("a folder");
     std::fs::write(&path, Vec::from_iter(all).join("\n") + "\n").expect("the list is written");
 }
-

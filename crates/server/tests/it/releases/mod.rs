@@ -1,16 +1,18 @@
-//! The two promises, held against the files in `releases/`: what a release offered is still offered, and what it stored
-//! opens whole.
+//! The two promises, held against the files in `releases/`: what the previous release offered is still offered, and what
+//! any release stored opens whole.
 
 mod etcd;
 mod etcd_and_counters;
 mod fixtures;
 mod format_8;
 mod format_9;
+mod killed;
 mod lists;
 mod long_values;
 mod merging;
 mod outages;
 mod questions;
+mod refused;
 mod secured;
 mod surface;
 mod tables;

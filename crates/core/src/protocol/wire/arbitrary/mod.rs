@@ -29,10 +29,9 @@ use crate::model::quorum::{DcId, QuorumSize};
 use crate::model::storage::{Generation, Range, Space};
 use crate::protocol::anti_entropy::{AntiEntropyMessage, Level, TreeSet};
 use crate::protocol::message::{
-    BatchedWrite, Boot, BootReply, Envelope, Forward, ForwardReply, Generations, Message, Pull, PullReply, Read,
-    ReadReply, Refusal, Refused, WriteBatch, WriteRecords, WriteReply, WriteResult,
+    Boot, BootReply, Envelope, Forward, ForwardReply, Generations, Message, Pull, PullReply, Read, ReadReply, Refusal,
+    Refused, WriteRecords, WriteReply, WriteResult,
 };
-use crate::protocol::read_batch::{CopiesBuilder, ReadBatch, ReadBatchReply};
 use crate::protocol::wire::arbitrary::bundled::item;
 use crate::protocol::wire::arbitrary::reads::{read_answer, read_want};
 use crate::protocol::wire::arbitrary::tombstone_gc::tombstone_gc;
@@ -353,7 +352,7 @@ fn message() -> impl Strategy<Value = Message> {
         (op(), any::<u64>(), range(), any::<Vec<u64>>()).prop_map(|(op, epoch, range, held)| {
             let epoch = Epoch(epoch);
             Message::Pull(Pull {
-                bytes_per_second: op.0.checked_sub(1 << 63),
+                bytes_per_second: op.0,
                 op,
                 epoch,
                 range,
@@ -378,7 +377,7 @@ fn message() -> impl Strategy<Value = Message> {
                     partial,
                     failed,
                     has_clients: op.0.is_multiple_of(2),
-                    bytes_per_second: partial.then_some(op.0),
+                    bytes_per_second: op.0,
                     generation: Generation {
                         pinned,
                         collected,
@@ -394,36 +393,6 @@ fn message() -> impl Strategy<Value = Message> {
                 bytes,
                 partitions,
             }])
-        }),
-        prop::collection::vec(op(), 0..4).prop_map(Message::WriteBatchReply),
-        (any::<(u32, u64)>(), op(), epoch(), any::<bool>(), records()).prop_map(|(to, op, epoch, frees, records)| {
-            let write = |(key, record)| BatchedWrite {
-                op,
-                epoch,
-                space: Space::of_write(frees),
-                key,
-                record,
-            };
-            Message::WriteBatch(WriteBatch {
-                sessions: vec![(NodeId(to.0), to.1)].into(),
-                writes: records.into_iter().map(write).collect(),
-            })
-        }),
-        (op(), epoch(), records()).prop_map(|(op, epoch, records)| {
-            let reads = records.into_iter().map(|(key, _)| (epoch, key)).collect();
-            Message::ReadBatch(ReadBatch { op, reads })
-        }),
-        (op(), records()).prop_map(|(op, records)| {
-            let mut copies = CopiesBuilder::default();
-            copies.push_unknown();
-            for (_, record) in records {
-                copies.push(
-                    crate::base::time::Hlc(op.0),
-                    &crate::model::causality::codec::encode(&record),
-                );
-            }
-            let copies = copies.finish();
-            Message::ReadBatchReply(ReadBatchReply { op, copies })
         }),
         gossip_message().prop_map(Message::Gossip),
         anti_entropy().prop_map(Message::AntiEntropy),

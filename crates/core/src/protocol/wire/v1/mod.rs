@@ -30,7 +30,7 @@ pub(super) struct Packet {
     pub(super) session: u64,
     #[prost(
         oneof = "Body",
-        tags = "8,9,10,11,12,13,14,15,16,17,18,19,20,21,22,23,24,25,26,27,28,29,30,31,32,33,34,35,36"
+        tags = "8,9,10,11,12,13,14,15,16,17,18,19,20,21,22,23,24,25,26,27,28,29,34,35,36"
     )]
     pub(super) body: Option<Body>,
 }
@@ -82,15 +82,7 @@ pub(super) enum Body {
     Presence(Bytes),
     #[prost(bytes = "bytes", tag = "29")]
     Relay(Bytes),
-    #[prost(message, tag = "30")]
-    WriteBatch(WriteBatch),
-    /// A list of operations.
-    #[prost(bytes = "bytes", tag = "31")]
-    WriteBatchReply(Bytes),
-    #[prost(message, tag = "32")]
-    ReadBatch(OpWithList),
-    #[prost(message, tag = "33")]
-    ReadBatchReply(OpWithList),
+    // The tags 30 to 33 are reserved: release 0.5.0 reads them as other messages.
     /// The items of a bundle, as `bundle` lays them out.
     #[prost(bytes = "bytes", tag = "34")]
     Bundle(Bytes),
@@ -167,15 +159,6 @@ pub(super) struct ReadReply {
     pub(super) lost_list: Bytes,
 }
 
-/// A batch of reads, or the copies that answer it.
-#[derive(Clone, PartialEq, prost::Message)]
-pub(super) struct OpWithList {
-    #[prost(fixed64, tag = "1")]
-    pub(super) op: u64,
-    #[prost(bytes = "bytes", tag = "2")]
-    pub(super) list: Bytes,
-}
-
 #[derive(Clone, PartialEq, prost::Message)]
 pub(super) struct Write {
     #[prost(fixed64, optional, tag = "1")]
@@ -199,14 +182,6 @@ pub(super) struct Write {
     /// The coordinator of a write that the sender passes on.
     #[prost(fixed32, optional, tag = "9")]
     pub(super) relayed_for: Option<u32>,
-}
-
-#[derive(Clone, PartialEq, prost::Message)]
-pub(super) struct WriteBatch {
-    #[prost(bytes = "bytes", tag = "1")]
-    pub(super) session_list: Bytes,
-    #[prost(bytes = "bytes", tag = "2")]
-    pub(super) write_list: Bytes,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -293,7 +268,7 @@ pub(super) struct Pull {
     pub(super) epoch: u64,
     #[prost(fixed64, repeated, tag = "4")]
     pub(super) held: Vec<u64>,
-    // Release 0.3.0 sends tag 5 to ask for a short page, and takes a long one too.
+    // The tag 5 is reserved.
     #[prost(uint64, optional, tag = "6")]
     pub(super) bytes_per_second: Option<u64>,
 }
