@@ -1,7 +1,6 @@
 //! Logging: text on stderr for people, JSON lines in the data directory for machines. No thread of the node waits for
 //! it.
 
-mod former_targets;
 mod queue;
 
 use std::fmt;
@@ -78,7 +77,7 @@ pub fn start(target: LogTarget, level: &str, dir: &Path) -> anyhow::Result<Log> 
         format!("{level},lsm_tree=off")
     };
     let filter: Targets = filter.parse().with_context(|| format!("log_level is {level}"))?;
-    let filter = former_targets::follow(&filter).with_target(AUDIT, LevelFilter::INFO);
+    let filter = filter.with_target(AUDIT, LevelFilter::INFO);
     let format = tracing_subscriber::fmt()
         .with_max_level(LevelFilter::TRACE)
         .log_internal_errors(false)
