@@ -4,11 +4,12 @@
 //! Keys are numbers; a key's name is the prefix and twelve decimal digits, as redis-benchmark writes them.
 
 use clap::ValueEnum;
+use rand::RngExt;
+use rand::rngs::SmallRng;
+use rand_distr::Zipf;
 use serde::Serialize;
 
-use super::random::Random;
 use super::scatter::Scatter;
-use super::zipf::Zipf;
 
 /// The exponent of the Zipf distribution, the same as in the YCSB benchmark.
 pub(crate) const ZIPF_EXPONENT: f64 = 0.99;
@@ -37,9 +38,28 @@ pub(crate) enum KeyChooser {
     /// Any of the first `n` keys.
     Uniform(u64),
     /// A Zipf rank, permuted so that the popular keys are spread over the key space.
-    Zipf(Zipf, Scatter),
+    Zipf(Ranks, Scatter),
     /// A zipf distance from the newest key.
-    Latest(Zipf),
+    Latest(Ranks),
+}
+
+/// Zipf-distributed ranks below `count`. Rank 0 is the most frequent.
+#[derive(Debug, Clone)]
+pub(crate) struct Ranks {
+    count: u64,
+    zipf: Zipf<f64>,
+}
+
+impl Ranks {
+    fn new(count: u64) -> Ranks {
+        let zipf = Zipf::new(count as f64, ZIPF_EXPONENT).expect("there is at least one key");
+        Ranks { count, zipf }
+    }
+
+    fn draw(&self, random: &mut SmallRng) -> u64 {
+        // `Zipf` counts from 1, and its rounding may pass the last rank.
+        (random.sample(self.zipf) as u64).min(self.count) - 1
+    }
 }
 
 impl KeyChooser {
@@ -47,19 +67,21 @@ impl KeyChooser {
     pub(crate) fn new(distribution: Distribution, count: u64) -> KeyChooser {
         match distribution {
             Distribution::Uniform => KeyChooser::Uniform(count),
-            Distribution::Zipf => KeyChooser::Zipf(Zipf::new(count, ZIPF_EXPONENT), Scatter::new(count)),
-            Distribution::Latest => KeyChooser::Latest(Zipf::new(count, ZIPF_EXPONENT)),
+            Distribution::Zipf => KeyChooser::Zipf(Ranks::new(count), Scatter::new(count)),
+            Distribution::Latest => KeyChooser::Latest(Ranks::new(count)),
         }
     }
 
     /// The next key; `newest_count` keys exist by now (only `Latest` uses that).
-    pub(crate) fn draw(&mut self, random: &mut Random, newest_count: u64) -> u64 {
+    pub(crate) fn draw(&mut self, random: &mut SmallRng, newest_count: u64) -> u64 {
         match self {
-            KeyChooser::Uniform(count) => random.below(*count),
-            KeyChooser::Zipf(zipf, scatter) => scatter.place(zipf.draw(random)),
-            KeyChooser::Latest(zipf) => {
-                zipf.grow(newest_count);
-                newest_count - 1 - zipf.draw(random)
+            KeyChooser::Uniform(count) => random.random_range(0..*count),
+            KeyChooser::Zipf(ranks, scatter) => scatter.place(ranks.draw(random)),
+            KeyChooser::Latest(ranks) => {
+                if ranks.count != newest_count {
+                    *ranks = Ranks::new(newest_count);
+                }
+                newest_count - 1 - ranks.draw(random)
             }
         }
     }
@@ -81,13 +103,15 @@ pub(crate) fn append_digits(out: &mut Vec<u8>, key: u64) {
 
 #[cfg(test)]
 mod tests {
-    use super::super::random::Random;
+    use rand::SeedableRng;
+    use rand::rngs::SmallRng;
+
     use super::{Distribution, KeyChooser, append_digits};
 
     #[test]
     fn the_latest_keys_are_drawn_most_and_follow_inserts() {
         let mut chooser = KeyChooser::new(Distribution::Latest, 1_000);
-        let mut random = Random::new(1);
+        let mut random = SmallRng::seed_from_u64(1);
         for newest_count in [1_000, 5_000] {
             let draws: Vec<u64> = (0..10_000).map(|_| chooser.draw(&mut random, newest_count)).collect();
             assert!(draws.iter().all(|key| *key < newest_count));
@@ -101,7 +125,7 @@ mod tests {
     fn zipf_keys_have_the_same_hot_key_in_every_worker_and_uniform_ones_none() {
         let hottest = |distribution, seed| {
             let mut chooser = KeyChooser::new(distribution, 1_000);
-            let mut random = Random::new(seed);
+            let mut random = SmallRng::seed_from_u64(seed);
             let mut counts = vec![0u32; 1_000];
             for _ in 0..20_000 {
                 counts[chooser.draw(&mut random, 1_000) as usize] += 1;

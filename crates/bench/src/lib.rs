@@ -19,7 +19,6 @@ mod plot;
 mod process;
 mod progress;
 mod protocol;
-mod random;
 mod recorder;
 mod report;
 mod resp;
@@ -29,7 +28,6 @@ mod socket;
 mod source;
 mod value;
 mod worker;
-mod zipf;
 
 #[cfg(test)]
 mod tests;
@@ -40,6 +38,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
+use rand::SeedableRng;
+use rand::rngs::SmallRng;
 
 pub use args::BenchArgs;
 
@@ -47,7 +47,6 @@ use http::Http;
 use keys::KeyChooser;
 use phase::{End, Phase};
 use protocol::Protocol;
-use random::Random;
 use recorder::Recorder;
 use report::{Report, Setup};
 use resp::Resp;
@@ -175,7 +174,7 @@ fn run_protocol<P: Protocol>(
     tls: Option<&Tls>,
     disk: Option<disk::Disk>,
 ) -> anyhow::Result<(Report, Recorder)> {
-    let mut random = Random::new(args.seed);
+    let mut random = SmallRng::seed_from_u64(args.seed);
     let values = if args.value_random_json {
         Values::json(args.value_size, &mut random)
     } else {

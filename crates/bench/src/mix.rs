@@ -4,10 +4,11 @@
 //! read-modify-write. (E is scans, which the load generator does not send.)
 
 use clap::ValueEnum;
+use rand::RngExt;
+use rand::rngs::SmallRng;
 use serde::Serialize;
 
 use super::keys::Distribution;
-use super::random::Random;
 
 /// A kind of operation; each has its own histogram.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize)]
@@ -86,12 +87,12 @@ impl Mix {
     }
 
     /// The next operation's kind.
-    pub(crate) fn draw(self, random: &mut Random) -> Kind {
+    pub(crate) fn draw(self, random: &mut SmallRng) -> Kind {
         match self.shares() {
             (100, _) => Kind::Get,
             (0, other) => other,
             (reads, other) => {
-                if random.below(100) < reads {
+                if random.random_range(0..100) < reads {
                     Kind::Get
                 } else {
                     other
@@ -103,7 +104,9 @@ impl Mix {
 
 #[cfg(test)]
 mod tests {
-    use super::super::random::Random;
+    use rand::SeedableRng;
+    use rand::rngs::SmallRng;
+
     use super::{Kind, Mix};
 
     #[test]
@@ -117,7 +120,7 @@ mod tests {
             (Mix::YcsbD, 0.95, Kind::Insert),
             (Mix::YcsbF, 0.5, Kind::Rmw),
         ] {
-            let mut random = Random::new(9);
+            let mut random = SmallRng::seed_from_u64(9);
             let kinds: Vec<Kind> = (0..100_000).map(|_| mix.draw(&mut random)).collect();
             let share = kinds.iter().filter(|kind| **kind == Kind::Get).count() as f64 / kinds.len() as f64;
             assert!((share - reads).abs() < 0.01, "{mix:?}: {share}");

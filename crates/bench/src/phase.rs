@@ -5,10 +5,12 @@ use std::net::SocketAddr;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
+use rand::SeedableRng;
+use rand::rngs::SmallRng;
+
 use super::process::{Cpu, cpu_of, own_cpu, peak_memory_bytes_of};
 use super::progress::Progress;
 use super::protocol::Protocol;
-use super::random::{Random, spread};
 use super::recorder::{Recorder, Window};
 use super::report::{Measured, ServerProcess};
 use super::socket::Tls;
@@ -121,7 +123,7 @@ impl<P: Protocol> Phase<'_, P> {
                 let source = Source::new(
                     &shared,
                     self.work.clone(),
-                    Random::new(spread(self.seed) ^ index as u64),
+                    SmallRng::seed_from_u64(self.seed.rotate_left(32) ^ index as u64),
                 );
                 workers.push(
                     std::thread::Builder::new()

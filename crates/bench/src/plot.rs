@@ -346,8 +346,10 @@ fn axis_count(count: f64) -> String {
 
 #[cfg(test)]
 mod tests {
+    use rand::rngs::SmallRng;
+    use rand::{RngExt, SeedableRng};
+
     use super::super::mix::Kind;
-    use super::super::random::Random;
     use super::super::recorder::{Recorder, Window};
     use super::{draw, step_above, step_below};
 
@@ -394,12 +396,12 @@ mod tests {
             end_ns: 10_000_000_000,
             bin_ns: 250_000_000,
         });
-        let mut random = Random::new(1);
+        let mut random = SmallRng::seed_from_u64(1);
         for _ in 0..operations {
-            let due_ns = random.below(9_000_000_000);
-            let latency_ns = (50_000.0 / (random.fraction() + 1e-4)) as u64;
+            let due_ns = random.random_range(0..9_000_000_000);
+            let latency_ns = (50_000.0 / (random.random::<f64>() + 1e-4)) as u64;
             recorder.complete(
-                if random.below(2) == 0 { Kind::Get } else { Kind::Set },
+                if random.random() { Kind::Get } else { Kind::Set },
                 due_ns,
                 due_ns + latency_ns,
             );

@@ -3,9 +3,10 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use rand::rngs::SmallRng;
+
 use super::keys::KeyChooser;
 use super::mix::{Kind, Mix};
-use super::random::Random;
 
 /// Workers claim this many operations of a budget at once, so that the shared counter is touched rarely.
 const CLAIM: u64 = 64;
@@ -48,7 +49,7 @@ pub(crate) struct Source<'a> {
     shared: &'a Shared,
     work: Work,
     /// For keys, kinds and values.
-    pub random: Random,
+    pub random: SmallRng,
     /// The part of the budget that this worker has claimed and not used yet.
     claim: std::ops::Range<u64>,
     /// The keys of a fill whose inserts got no answer, to be sent again.
@@ -57,7 +58,7 @@ pub(crate) struct Source<'a> {
 
 impl<'a> Source<'a> {
     /// The operations of one worker; `random` must differ between workers.
-    pub(crate) fn new(shared: &'a Shared, work: Work, random: Random) -> Source<'a> {
+    pub(crate) fn new(shared: &'a Shared, work: Work, random: SmallRng) -> Source<'a> {
         Source {
             shared,
             work,
@@ -122,16 +123,18 @@ impl<'a> Source<'a> {
 
 #[cfg(test)]
 mod tests {
+    use rand::SeedableRng;
+    use rand::rngs::SmallRng;
+
     use super::super::keys::{Distribution, KeyChooser};
     use super::super::mix::{Kind, Mix};
-    use super::super::random::Random;
     use super::{Shared, Source, Work};
 
     #[test]
     fn a_fill_inserts_every_key_once_over_all_workers_and_retries_lost_ones() {
         let shared = Shared::new(1_000, 0);
-        let mut first = Source::new(&shared, Work::Fill, Random::new(1));
-        let mut second = Source::new(&shared, Work::Fill, Random::new(2));
+        let mut first = Source::new(&shared, Work::Fill, SmallRng::seed_from_u64(1));
+        let mut second = Source::new(&shared, Work::Fill, SmallRng::seed_from_u64(2));
         let mut seen = vec![0; 1_000];
         loop {
             let drawn = [first.next(true), second.next(true)];
@@ -153,7 +156,7 @@ mod tests {
     fn warm_up_is_not_taken_from_the_budget() {
         let shared = Shared::new(10, 100);
         let chooser = KeyChooser::new(Distribution::Uniform, 100);
-        let mut source = Source::new(&shared, Work::Mixed(Mix::Get, chooser), Random::new(1));
+        let mut source = Source::new(&shared, Work::Mixed(Mix::Get, chooser), SmallRng::seed_from_u64(1));
         assert!((0..1_000).all(|_| source.next(false).is_some()));
         assert_eq!((0..1_000).filter_map(|_| source.next(true)).count(), 10);
     }
@@ -162,7 +165,7 @@ mod tests {
     fn inserts_extend_the_key_space_and_are_read_once_acknowledged() {
         let shared = Shared::new(u64::MAX, 100);
         let chooser = KeyChooser::new(Distribution::Latest, 100);
-        let mut source = Source::new(&shared, Work::Mixed(Mix::YcsbD, chooser), Random::new(1));
+        let mut source = Source::new(&shared, Work::Mixed(Mix::YcsbD, chooser), SmallRng::seed_from_u64(1));
         let mut inserted = 100;
         for _ in 0..10_000 {
             match source.next(true) {

@@ -5,12 +5,14 @@ use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::sync::Arc;
 use std::time::Duration;
 
+use rand::SeedableRng;
+use rand::rngs::SmallRng;
+
 use super::http::Http;
 use super::keys::{Distribution, KeyChooser};
 use super::mix::{Kind, Mix};
 use super::phase::{End, Phase};
 use super::protocol::Protocol;
-use super::random::Random;
 use super::recorder::Recorder;
 use super::report::Measured;
 use super::resp::Resp;
@@ -123,7 +125,7 @@ fn run<P: Protocol>(phase: &Phase<'_, P>) -> (Recorder, Measured) {
 }
 
 fn values() -> Values {
-    Values::letters(20, &mut Random::new(1))
+    Values::letters(20, &mut SmallRng::seed_from_u64(1))
 }
 
 #[test]

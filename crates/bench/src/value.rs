@@ -3,7 +3,8 @@
 //! Random rather than one repeated letter, so that a server that compresses gains no more than it would on real data.
 //! All are made before the run: choosing one costs two draws and no allocation.
 
-use super::random::Random;
+use rand::RngExt;
+use rand::rngs::SmallRng;
 
 /// Letters are drawn from a pool this much larger than a value.
 const POOL_BYTES: usize = 1 << 20;
@@ -27,27 +28,27 @@ pub(crate) enum Values {
 
 impl Values {
     /// Values of exactly `size` random letters and digits.
-    pub(crate) fn letters(size: usize, random: &mut Random) -> Values {
+    pub(crate) fn letters(size: usize, random: &mut SmallRng) -> Values {
         const ALPHABET: &[u8; 64] = b"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_";
         let pool = (0..POOL_BYTES + size)
-            .map(|_| ALPHABET[random.below(64) as usize])
+            .map(|_| ALPHABET[random.random_range(0..ALPHABET.len())])
             .collect();
         Values::Letters { pool, size }
     }
 
     /// JSON documents like those of a shop's profile store, of about `size` bytes each.
-    pub(crate) fn json(size: usize, random: &mut Random) -> Values {
+    pub(crate) fn json(size: usize, random: &mut SmallRng) -> Values {
         Values::Documents((0..DOCUMENTS).map(|_| document(size, random)).collect())
     }
 
     /// One of the values.
-    pub(crate) fn draw(&self, random: &mut Random) -> &[u8] {
+    pub(crate) fn draw(&self, random: &mut SmallRng) -> &[u8] {
         match self {
             Values::Letters { pool, size } => {
-                let start = random.below((pool.len() - size) as u64 + 1) as usize;
+                let start = random.random_range(0..=pool.len() - size);
                 &pool[start..start + size]
             }
-            Values::Documents(documents) => &documents[random.below(documents.len() as u64) as usize],
+            Values::Documents(documents) => &documents[random.random_range(0..documents.len())],
         }
     }
 }
@@ -74,38 +75,38 @@ const GOODS: [&str; 10] = [
     "lens",
 ];
 
-fn pick<'a>(choices: &[&'a str], random: &mut Random) -> &'a str {
-    choices[random.below(choices.len() as u64) as usize]
+fn pick<'a>(choices: &[&'a str], random: &mut SmallRng) -> &'a str {
+    choices[random.random_range(0..choices.len())]
 }
 
-fn document(size: usize, random: &mut Random) -> Vec<u8> {
+fn document(size: usize, random: &mut SmallRng) -> Vec<u8> {
     let first = pick(&FIRST_NAMES, random);
     let last = pick(&LAST_NAMES, random);
     let mut text = format!(
         "{{\"id\":\"{:016x}\",\"name\":\"{first} {last}\",\"email\":\"{}.{}{}@example.com\",\
          \"city\":\"{}\",\"created_at\":\"20{:02}-{:02}-{:02}T{:02}:{:02}:{:02}Z\",\"verified\":{},\"items\":[",
-        random.next(),
+        random.random::<u64>(),
         first.to_lowercase(),
         last.to_lowercase(),
-        random.below(10_000),
+        random.random_range(0..10_000),
         pick(&CITIES, random),
-        10 + random.below(16),
-        1 + random.below(12),
-        1 + random.below(28),
-        random.below(24),
-        random.below(60),
-        random.below(60),
-        random.below(2) == 0,
+        random.random_range(10..26),
+        random.random_range(1..=12),
+        random.random_range(1..=28),
+        random.random_range(0..24),
+        random.random_range(0..60),
+        random.random_range(0..60),
+        random.random::<bool>(),
     );
     let mut separator = "";
     while separator.is_empty() || text.len() + 90 < size {
         text.push_str(&format!(
             r#"{separator}{{"sku":"{:08x}","name":"{}","quantity":{},"price":{}.{:02}}}"#,
-            random.next() as u32,
+            random.random::<u32>(),
             pick(&GOODS, random),
-            1 + random.below(9),
-            1 + random.below(500),
-            random.below(100),
+            random.random_range(1..=9),
+            random.random_range(1..=500),
+            random.random_range(0..100),
         ));
         separator = ",";
     }
@@ -115,12 +116,14 @@ fn document(size: usize, random: &mut Random) -> Vec<u8> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::random::Random;
+    use rand::SeedableRng;
+    use rand::rngs::SmallRng;
+
     use super::Values;
 
     #[test]
     fn letters_have_the_size_asked_for_and_differ() {
-        let mut random = Random::new(1);
+        let mut random = SmallRng::seed_from_u64(1);
         for size in [0, 1, 100, 1 << 20] {
             let values = Values::letters(size, &mut random);
             let first = values.draw(&mut random).to_vec();
@@ -134,7 +137,7 @@ mod tests {
     #[test]
     #[ignore = "slow: cargo xtask ci slow-tests"]
     fn documents_are_json_of_about_the_size_asked_for() {
-        let mut random = Random::new(2);
+        let mut random = SmallRng::seed_from_u64(2);
         for size in [400, 2_000, 10_000] {
             let values = Values::json(size, &mut random);
             let mut total = 0;

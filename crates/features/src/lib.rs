@@ -8,6 +8,6 @@
 use {
     base64 as _, bytes as _, clap as _, csv as _, getrandom as _, hashbrown as _, hdrhistogram as _, hyper as _,
     hyper_util as _, lsm_tree as _, lz4_flex as _, num_traits as _, object_store as _, postcard as _, prost as _,
-    rcgen as _, rustix as _, schemars as _, serde_json as _, smallvec as _, tempfile as _, time as _, tokio as _,
-    tokio_tungstenite as _, toml as _, toml_edit as _, tracing_subscriber as _, twox_hash as _, zstd as _,
+    rand_distr as _, rcgen as _, rustix as _, schemars as _, serde_json as _, smallvec as _, tempfile as _, time as _,
+    tokio as _, tokio_tungstenite as _, toml as _, toml_edit as _, tracing_subscriber as _, twox_hash as _, zstd as _,
 };
