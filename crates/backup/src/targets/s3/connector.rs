@@ -11,6 +11,7 @@ use http::header::{HOST, PROXY_AUTHORIZATION};
 use http::{Request, Response, StatusCode, Uri};
 use http_body_util::{BodyExt, Empty, LengthLimitError, Limited};
 use hyper::client::conn::http1::handshake;
+use hyper_util::client::proxy::matcher::Intercept;
 use hyper_util::rt::TokioIo;
 use object_store::client::HttpRequest;
 use rustls::pki_types::ServerName;
@@ -21,7 +22,7 @@ use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 
 use crate::format::sealing::FILE_BYTES_MAX;
-use crate::targets::s3::proxy::{Address, Proxies, Proxy, address_of};
+use crate::targets::s3::proxy::{Address, Proxies, address_of};
 use crate::targets::s3::silence::IdleTimeoutStream;
 
 /// The timeout for connecting to each of a host's addresses.
@@ -56,15 +57,15 @@ impl Connector {
         let host = authority.as_str().parse().map_err(permanent)?;
         request.headers_mut().entry(HOST).or_insert(host);
         let proxy = self.proxies.choose(&uri).map_err(Fault::Permanent)?;
-        let stream = match proxy {
+        let stream = match &proxy {
             None => self.connect(&uri, silence_max).await?,
             Some(proxy) => {
                 let stream = self
-                    .connect(&proxy.uri, silence_max)
+                    .connect(proxy.uri(), silence_max)
                     .await
                     .map_err(|fault| fault.of(proxy))?;
                 if uri.scheme_str() != Some("https") {
-                    let authorization = proxy.authorization.clone().map(|value| (PROXY_AUTHORIZATION, value));
+                    let authorization = proxy.basic_auth().cloned().map(|value| (PROXY_AUTHORIZATION, value));
                     request.headers_mut().extend(authorization);
                     return exchange(stream, request).await.map_err(|fault| fault.of(proxy));
                 }
@@ -110,8 +111,8 @@ impl Connector {
 
 impl Fault {
     /// Adds to the message that the fault occurred at this proxy.
-    fn of(self, proxy: &Proxy) -> Self {
-        let Address { host, port } = address_of(&proxy.uri);
+    fn of(self, proxy: &Intercept) -> Self {
+        let Address { host, port } = address_of(proxy.uri());
         let told = |why| format!("at the proxy {host}:{port}: {why}");
         match self {
             Self::Transient(why) => Self::Transient(told(why)),
@@ -121,10 +122,10 @@ impl Fault {
 }
 
 /// Has a proxy connect to the host of `uri` (RFC 9110, 9.3.6).
-async fn tunnel(stream: Box<dyn Stream>, proxy: &Proxy, uri: &Uri) -> Result<Box<dyn Stream>, Fault> {
+async fn tunnel(stream: Box<dyn Stream>, proxy: &Intercept, uri: &Uri) -> Result<Box<dyn Stream>, Fault> {
     let authority = format!("{}:{}", uri.host().unwrap_or_default(), address_of(uri).port);
     let mut request = Request::connect(&authority).header(HOST, &authority);
-    if let Some(value) = &proxy.authorization {
+    if let Some(value) = proxy.basic_auth() {
         request = request.header(PROXY_AUTHORIZATION, value);
     }
     let request = request.body(Empty::<Bytes>::new()).map_err(permanent)?;

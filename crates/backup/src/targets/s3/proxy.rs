@@ -2,100 +2,94 @@
 
 use std::net::IpAddr;
 
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
-use http::{HeaderValue, Uri};
-use percent_encoding::percent_decode_str;
+use http::Uri;
+use hyper_util::client::proxy::matcher::{Intercept, Matcher};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use torc_core::access::Secret;
 
 use crate::targets::s3::variables::Variables;
 
+/// What is escaped in `USER:PASSWORD`, where people leave characters such as `@` and `/` as they are.
+const ESCAPED_IN_LOGIN: &AsciiSet = &NON_ALPHANUMERIC.remove(b':').remove(b'%');
+
 #[derive(Clone, Debug)]
 pub(super) struct Proxies {
-    /// An invalid variable is reported only when a request needs that proxy.
-    for_https: Option<Result<Proxy, String>>,
-    for_http: Option<Result<Proxy, String>>,
-    /// The value of `no_proxy`, in lower case.
+    /// A proxy's URL, which may hold a password. An invalid one is reported only at a request of its scheme.
+    for_https: Option<Secret>,
+    for_http: Option<Secret>,
+    /// The value of `no_proxy`.
     exceptions: String,
     endpoint: Option<Uri>,
 }
 
-#[derive(Clone, Debug)]
-pub(super) struct Proxy {
-    /// The proxy's URL, without user and password.
-    pub uri: Uri,
-    /// The value of the `Proxy-Authorization` header. It is marked as sensitive, so `Debug` hides it.
-    pub authorization: Option<HeaderValue>,
-}
+struct InvalidProxy;
 
 impl Proxies {
     /// `endpoint` is the URL of S3, if that is not AWS.
     pub(super) fn new(variables: &Variables, endpoint: Option<&str>) -> Self {
         let get = |name: &str| variables.get(&name.to_ascii_lowercase()).or(variables.get(name));
-        // The value is not shown: it may hold a password.
-        let flaw = |name| format!("{name} is no URL of an HTTP proxy; write http://[USER:PASSWORD@]HOST:PORT");
-        let proxy = |name| get(name).map(|url| Proxy::parse(url).ok_or_else(|| flaw(name)));
         Self {
-            for_https: proxy("HTTPS_PROXY"),
-            for_http: proxy("HTTP_PROXY"),
-            exceptions: get("NO_PROXY").unwrap_or_default().to_ascii_lowercase(),
+            for_https: get("HTTPS_PROXY").map(Secret::new),
+            for_http: get("HTTP_PROXY").map(Secret::new),
+            exceptions: get("NO_PROXY").unwrap_or_default().to_owned(),
             endpoint: endpoint.and_then(|url| url.parse().ok()),
         }
     }
 
     /// # Errors
-    /// The request needs a proxy, and that proxy's variable is invalid.
-    pub(super) fn choose(&self, uri: &Uri) -> Result<Option<&Proxy>, String> {
+    /// The variable for the request's scheme is invalid.
+    pub(super) fn choose(&self, uri: &Uri) -> Result<Option<Intercept>, String> {
         let is_for_s3 = (self.endpoint.as_ref()).is_some_and(|endpoint| address_of(endpoint) == address_of(uri));
-        let Address { host, port } = address_of(uri);
+        let host = address_of(uri).host;
         // An unencrypted request to this machine must not leave it through a proxy.
         let is_local = host == "localhost" || host.parse().is_ok_and(|address: IpAddr| address.is_loopback());
-        let proxy = match uri.scheme_str() {
-            Some("https") => &self.for_https,
-            _ if is_for_s3 && !is_local => &self.for_http,
+        let (name, proxy) = match uri.scheme_str() {
+            Some("https") => ("HTTPS_PROXY", &self.for_https),
+            _ if is_for_s3 && !is_local => ("HTTP_PROXY", &self.for_http),
             // Any other unencrypted request is either local or asks for the machine's or container's credentials, which
             // a proxy must not see.
             _ => return Ok(None),
         };
-        let mut exceptions = self.exceptions.split([',', ' ']);
-        match exceptions.any(|exception| covers(exception, &host, port)) {
-            true => Ok(None),
-            false => proxy
-                .as_ref()
-                .map(|proxy| proxy.as_ref().map_err(Clone::clone))
-                .transpose(),
-        }
+        let Some(proxy) = proxy else { return Ok(None) };
+        // The value is not shown: it may hold a password.
+        intercept(&String::from_utf8_lossy(proxy.expose()), &self.exceptions, uri).map_err(|InvalidProxy| {
+            format!("{name} is no URL of an HTTP proxy; write http://[USER:PASSWORD@]HOST:PORT")
+        })
     }
 }
 
-impl Proxy {
-    fn parse(url: &str) -> Option<Self> {
-        let (scheme, rest) = url.split_once("://").unwrap_or(("http", url));
-        let (user, authority) = rest.rsplit_once('@').unwrap_or(("", rest));
-        let uri: Uri = format!("{}://{authority}", scheme.to_ascii_lowercase()).parse().ok()?;
-        // Without this check `USER:PASSWORD` alone would parse as a host and a port, which error messages show.
-        let has_bad_port = uri.port().is_none() && uri.authority()?.as_str() != uri.host()?;
-        if !matches!(uri.scheme_str(), Some("http" | "https")) || uri.host()?.is_empty() || has_bad_port {
-            return None;
-        }
-        let mut pair = Vec::from_iter(percent_decode_str(user));
-        if !user.contains(':') {
-            pair.push(b':');
-        }
-        let mut basic = HeaderValue::try_from(format!("Basic {}", STANDARD.encode(pair))).ok()?;
-        basic.set_sensitive(true);
-        let authorization = (!user.is_empty()).then_some(basic);
-        Some(Self { uri, authorization })
+/// The proxy, unless an exception covers `uri`.
+fn intercept(proxy: &str, exceptions: &str, uri: &Uri) -> Result<Option<Intercept>, InvalidProxy> {
+    let (scheme, rest) = proxy.split_once("://").unwrap_or(("http", proxy));
+    let url = match rest.rsplit_once('@') {
+        Some((login, place)) => format!("{scheme}://{}@{place}", utf8_percent_encode(login, ESCAPED_IN_LOGIN)),
+        None => format!("{scheme}://{rest}"),
+    };
+    // The matcher knows no exception with a port, brackets or `*.`.
+    let port = format!(":{}", address_of(uri).port);
+    let exceptions = exceptions.split([',', ' ']).map(|exception| {
+        let name = exception.strip_suffix(&port).unwrap_or(exception);
+        name.trim_matches(['[', ']']).trim_start_matches("*.")
+    });
+    let matcher = Matcher::builder().all(url).no(Vec::from_iter(exceptions).join(","));
+    match matcher.build_strict().map_err(|_| InvalidProxy)?.intercept(uri) {
+        Some(proxy) if !is_http_server(proxy.uri()) => Err(InvalidProxy),
+        chosen => Ok(chosen),
     }
+}
+
+/// The matcher also takes SOCKS, and reads `USER:PASSWORD` alone as a host and a port.
+fn is_http_server(uri: &Uri) -> bool {
+    let host = uri.host().unwrap_or_default();
+    let has_bad_port = uri.port().is_none() && uri.authority().is_some_and(|authority| authority != host);
+    matches!(uri.scheme_str(), Some("http" | "https")) && !host.is_empty() && !has_bad_port
 }
 
 /// Parses a text as a proxy's URL and as `no_proxy`. For the fuzzer.
 pub(crate) fn read_untrusted(text: &str) {
     let (proxy, exceptions) = text.split_once('\n').unwrap_or((text, text));
-    drop(Proxy::parse(proxy));
-    for host in ["a.test", "10.0.0.1", "::1"] {
-        exceptions
-            .split([',', ' '])
-            .for_each(|exception| _ = covers(exception, host, 443));
+    for url in ["https://a.test", "https://10.0.0.1", "https://[::1]"] {
+        drop(intercept(proxy, exceptions, &Uri::from_static(url)));
     }
 }
 
@@ -115,31 +109,6 @@ pub(super) fn address_of(uri: &Uri) -> Address {
     }
 }
 
-/// Whether an entry of `no_proxy` matches the host. An entry is `*`, a network, or an address or domain with an
-/// optional port.
-fn covers(exception: &str, host: &str, port: u16) -> bool {
-    let name = exception.strip_suffix(&format!(":{port}")).unwrap_or(exception);
-    let name = name.trim_matches(['[', ']']);
-    let Ok(address) = host.parse::<IpAddr>() else {
-        let domain = name.trim_start_matches('*').trim_matches('.');
-        let host = host.trim_end_matches('.');
-        let subdomain = if domain.is_empty() {
-            None
-        } else {
-            host.strip_suffix(domain)
-        };
-        return name == "*" || subdomain.is_some_and(|rest| rest.is_empty() || rest.ends_with('.'));
-    };
-    let (network, bits) = name.split_once('/').unwrap_or((name, "128"));
-    let equal_bits = match (network.parse(), address) {
-        (Ok(network), _) if network == address => u32::MAX,
-        (Ok(IpAddr::V4(network)), IpAddr::V4(address)) => (network.to_bits() ^ address.to_bits()).leading_zeros(),
-        (Ok(IpAddr::V6(network)), IpAddr::V6(address)) => (network.to_bits() ^ address.to_bits()).leading_zeros(),
-        _ => return name == "*",
-    };
-    bits.parse().is_ok_and(|bits: u32| equal_bits >= bits)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -147,7 +116,7 @@ mod tests {
     fn chosen(words: &str, url: &str) -> Result<Option<String>, String> {
         let proxies = Proxies::new(&Variables::from_words(words), Some("http://s3.test:9000"));
         let proxy = proxies.choose(&url.parse().expect("a URL"))?;
-        Ok(proxy.map(|proxy| address_of(&proxy.uri).host))
+        Ok(proxy.map(|proxy| address_of(proxy.uri()).host))
     }
 
     #[test]
@@ -160,6 +129,14 @@ mod tests {
             let error = chosen(&format!("HTTPS_PROXY={url}"), "https://a.test").unwrap_err();
             assert!(error.starts_with("HTTPS_PROXY") && !error.contains("hidden"), "{error}");
         }
+    }
+
+    #[test]
+    fn a_password_need_not_be_escaped() {
+        let proxies = Proxies::new(&Variables::from_words("HTTPS_PROXY=http://u:a@b/c%23@p:1"), None);
+        let proxy = proxies.choose(&Uri::from_static("https://a.test")).unwrap().unwrap();
+        assert_eq!(proxy.uri(), "http://p:1/");
+        assert_eq!(proxy.basic_auth().unwrap(), "Basic dTphQGIvYyM=");
     }
 
     #[test]
