@@ -6,12 +6,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use data_encoding::HEXLOWER;
 use tokio::task::spawn_blocking;
 
 use crate::archive::listing::Listing;
 use crate::error::{Error, Result};
 use crate::format::manifest::{Manifest, SavedFile};
-use crate::format::sealing::{FILE_BYTES_MAX, Keys, Unsealed, hex, random, sha256};
+use crate::format::sealing::{FILE_BYTES_MAX, Keys, Unsealed, random, sha256};
 use crate::targets::client::TargetClient;
 use crate::targets::request::RequestError;
 use crate::targets::settings::Target;
@@ -121,7 +122,7 @@ impl Archive {
         content: Vec<u8>,
         records: u64,
     ) -> Result<SavedFile> {
-        let name = format!("{id}-{}.data", hex(&random::<8>()));
+        let name = format!("{id}-{}.data", HEXLOWER.encode(&random::<8>()));
         let path = format!("{folder}/{name}");
         let unpacked_bytes = content.len() as u64;
         let keys = Arc::clone(&self.keys);

@@ -5,11 +5,12 @@ use std::sync::{Mutex, PoisonError};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
+use data_encoding::HEXLOWER;
 
 use crate::archive::access::Archive;
 use crate::error::{Error, Result};
 use crate::format::names::PROBE_PREFIX;
-use crate::format::sealing::{hex, random};
+use crate::format::sealing::random;
 
 /// A probe's file that is this old is stale: a process that has ended left it behind, so later probes delete it.
 const STALE_MS: u64 = 86_400_000;
@@ -30,7 +31,7 @@ impl Archive {
         let others = listed.map_err(|why| self.failed("list", "its files", &why))?;
         let left = || LEFT.lock().unwrap_or_else(PoisonError::into_inner);
         let name = left().take();
-        let name = name.unwrap_or_else(|| format!("{PROBE_PREFIX}{}.tmp", hex(&random::<8>())));
+        let name = name.unwrap_or_else(|| format!("{PROBE_PREFIX}{}.tmp", HEXLOWER.encode(&random::<8>())));
         if let Err(error) = self.try_file(&name).await {
             *left() = Some(name);
             return Err(error);
@@ -49,7 +50,7 @@ impl Archive {
     async fn try_file(&self, name: &str) -> Result<()> {
         let content = format!(
             "Torc has tried its target with this file, {}. It may be deleted.\n",
-            hex(&random::<8>())
+            HEXLOWER.encode(&random::<8>())
         );
         let content = Bytes::from(content);
         self.put(name, content.clone()).await?;

@@ -10,6 +10,7 @@
 use std::io::Read;
 
 use bytes::Bytes;
+use data_encoding::HEXLOWER;
 use ring::aead::{AES_256_GCM, Aad, LessSafeKey, Nonce, UnboundKey};
 use ring::digest::{SHA256, digest};
 use ring::hkdf::{HKDF_SHA256, Salt};
@@ -44,7 +45,7 @@ impl Keys {
     /// An id of the key that encrypts new files. It is a hash, and reveals nothing of the key.
     #[must_use]
     pub fn id(&self) -> Option<String> {
-        self.0.first().map(|key| hex(&id_of(key)))
+        self.0.first().map(|key| HEXLOWER.encode(&id_of(key)))
     }
 
     pub(crate) fn seal(&self, name: &str, content: &[u8]) -> Bytes {
@@ -86,7 +87,7 @@ impl Keys {
             let advice = "add that key to `backup.key_file`, on a line of its own";
             Error::Refused(format!(
                 "the file {name} is encrypted with another key, of id {}; {advice}",
-                hex(id)
+                HEXLOWER.encode(id)
             ))
         })?;
         let mut body = body.to_vec();
@@ -131,9 +132,5 @@ pub(crate) fn random<const N: usize>() -> [u8; N] {
 }
 
 pub(crate) fn sha256(bytes: &[u8]) -> String {
-    hex(digest(&SHA256, bytes).as_ref())
-}
-
-pub(crate) fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+    HEXLOWER.encode(digest(&SHA256, bytes).as_ref())
 }

@@ -6,6 +6,7 @@ use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::Path;
 
 use anyhow::{Context, bail, ensure};
+use data_encoding::HEXLOWER;
 use ring::digest::{SHA256, digest};
 use torc_core::access::{KeyHash, Secret};
 
@@ -24,12 +25,7 @@ const FILE_BYTES_MAX: u64 = 4 << 20;
 pub fn draw() -> anyhow::Result<Secret> {
     let mut bytes = [0; 32];
     getrandom::fill(&mut bytes).context("the system gives no random numbers")?;
-    Ok(Secret::new(hex(&bytes)))
-}
-
-pub fn hex(bytes: &[u8]) -> String {
-    let digits = bytes.iter().flat_map(|byte| [byte >> 4, byte & 15]);
-    digits.filter_map(|digit| char::from_digit(digit.into(), 16)).collect()
+    Ok(Secret::new(HEXLOWER.encode(&bytes)))
 }
 
 /// The SHA-256 hash of a user's key, by which a node recognises the key.

@@ -10,6 +10,7 @@ pub mod token;
 
 use std::sync::{Arc, LazyLock};
 
+use data_encoding::HEXLOWER;
 use rustls::crypto::CryptoProvider;
 
 use crate::files::secrets;
@@ -38,7 +39,7 @@ fn date(seconds: u64) -> anyhow::Result<time::OffsetDateTime> {
 
 /// Names a public key in 16 hex digits.
 fn fingerprint(key: &rcgen::KeyPair) -> String {
-    secrets::hex(&secrets::hash(key.public_key_raw()).0[..8])
+    HEXLOWER.encode(&secrets::hash(key.public_key_raw()).0[..8])
 }
 
 /// What a certificate says of its subject: a common name alone.

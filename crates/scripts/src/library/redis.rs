@@ -3,6 +3,8 @@
 use std::rc::Rc;
 
 use bytes::Bytes;
+use data_encoding::HEXLOWER;
+use sha1::{Digest, Sha1};
 use torc_redis::interpreter::NODE_COMMANDS;
 use torc_redis::{Need, Reply};
 
@@ -115,13 +117,13 @@ fn sha1_hex(call: &Call) -> Results {
     let [value] = call.arguments else {
         return Err(refuse(call, "wrong number of arguments"));
     };
-    let mut hash = sha1_smol::Sha1::new();
+    let mut hash = Sha1::new();
     for piece in value.to_text().as_deref().unwrap_or_default().chunks(PIECE_BYTES) {
         meter::work(piece.len() / 4);
         call.vm.tick()?;
         hash.update(piece);
     }
-    one(hash.digest().to_string())
+    one(HEXLOWER.encode(&hash.finalize()))
 }
 
 fn set_protocol(call: &Call) -> Results {

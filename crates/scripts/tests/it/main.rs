@@ -7,6 +7,8 @@ mod random;
 
 use std::rc::Rc;
 
+use data_encoding::HEXLOWER;
+use sha1::{Digest, Sha1};
 use torc_redis::{Memory, Reply};
 use torc_scripts::Lua;
 
@@ -23,7 +25,7 @@ fn eval(bucket: &mut Memory, script: &str) -> String {
 }
 
 fn sha(script: &str) -> String {
-    sha1_smol::Sha1::from(script).digest().to_string()
+    HEXLOWER.encode(&Sha1::digest(script))
 }
 
 /// As `record.py` shows replies.

@@ -1,6 +1,8 @@
 //! EVAL, EVALSHA and SCRIPT.
 
 use bytes::Bytes;
+use data_encoding::HEXLOWER;
+use sha1::{Digest, Sha1};
 use torc_txn::scripts::{self, Shelf};
 
 use crate::commands::scripts::run::{Invocation, examine, only_reads};
@@ -94,7 +96,7 @@ pub fn script_source(text: &Bytes, is_read_only: bool) -> std::result::Result<(B
 
 /// The name of a script: its SHA-1 in hexadecimal.
 pub fn script_name(text: &[u8]) -> Bytes {
-    sha1_smol::Sha1::from(text).digest().to_string().into()
+    HEXLOWER.encode(&Sha1::digest(text)).into()
 }
 
 /// Splits a script into the flags of its shebang, if it has one, and its Lua source.

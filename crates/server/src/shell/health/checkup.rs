@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use data_encoding::HEXLOWER;
 use tokio::sync::watch;
 use tokio::time::timeout;
 use torc_frontends::findings::table;
@@ -113,7 +114,7 @@ fn shared_settings(shell: &Shell) -> BTreeMap<String, String> {
         if secret.is_empty() {
             "none".into()
         } else {
-            format!("fingerprint {}", secrets::hex(&hash.0[..3]))
+            format!("fingerprint {}", HEXLOWER.encode(&hash.0[..3]))
         }
     };
     settings.extend([

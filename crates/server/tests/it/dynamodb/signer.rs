@@ -1,5 +1,6 @@
 //! A client that signs, and shares no code with the server. `boto3.rs` shows that both agree with a real one.
 
+use data_encoding::HEXLOWER;
 use ring::digest::{SHA256, digest};
 use ring::hmac;
 use serde_json::{Value, json};
@@ -12,10 +13,6 @@ pub(super) struct Signer {
     pub id: String,
     pub secret: String,
     pub minutes_ahead: i64,
-}
-
-fn hex(bytes: impl AsRef<[u8]>) -> String {
-    bytes.as_ref().iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 impl Signer {
@@ -43,8 +40,11 @@ impl Signer {
         let headers = format!("host:test\nx-amz-date:{date}\nx-amz-target:{}\n", target(operation));
         let names = "host;x-amz-date;x-amz-target";
         let scope = format!("{day}/eu-west-1/dynamodb/aws4_request");
-        let request = format!("POST\n/\n\n{headers}\n{names}\n{}", hex(digest(&SHA256, body)));
-        let request_hash = hex(digest(&SHA256, request.as_bytes()));
+        let request = format!(
+            "POST\n/\n\n{headers}\n{names}\n{}",
+            HEXLOWER.encode(digest(&SHA256, body).as_ref())
+        );
+        let request_hash = HEXLOWER.encode(digest(&SHA256, request.as_bytes()).as_ref());
         let signed = format!("AWS4-HMAC-SHA256\n{date}\n{scope}\n{request_hash}");
         let mut mac = format!("AWS4{}", self.secret).into_bytes();
         for part in scope.split('/').chain([&*signed]) {
@@ -52,7 +52,7 @@ impl Signer {
             mac = hmac::sign(&key, part.as_bytes()).as_ref().to_vec();
         }
         let id = &self.id;
-        let mac = hex(mac);
+        let mac = HEXLOWER.encode(mac.as_ref());
         let length = body.len();
         let signature = format!("AWS4-HMAC-SHA256 Credential={id}/{scope}, SignedHeaders={names}, Signature={mac}");
         format!("POST / HTTP/1.1\n{headers}authorization: {signature}\ncontent-length: {length}\n\n")

@@ -1,6 +1,7 @@
 //! Authentication at the DynamoDB port. A signature covers the body, so there are two steps: TLS, form, date and access
 //! key id are checked before the body is read, and the signature itself afterwards.
 
+use data_encoding::HEXLOWER;
 use http::request::Parts;
 use ring::digest::{SHA256, digest};
 use ring::hmac::{self, HMAC_SHA256};
@@ -9,7 +10,6 @@ use torc_dynamodb::{Error, ErrorKind, Operation, Result};
 use torc_frontends::dynamodb as frontend;
 use torc_frontends::dynamodb::Refused;
 use torc_frontends::dynamodb::signature::{self, Claim, Signature};
-use torc_host::files::secrets::hex;
 
 use crate::shell::clients::Client;
 use crate::shell::security::Security;
@@ -62,7 +62,7 @@ pub(super) fn verify(
     signature: &Signature<'_>,
     body: &[u8],
 ) -> Result<Identity> {
-    let hash = |bytes: &[u8]| hex(digest(&SHA256, bytes).as_ref());
+    let hash = |bytes: &[u8]| HEXLOWER.encode(digest(&SHA256, bytes).as_ref());
     let body_hash = hash(body);
     let keyring = security.keyring();
     let signers = keyring.signers(signature.access_key);
