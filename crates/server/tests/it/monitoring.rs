@@ -73,7 +73,7 @@ fn used_in(expression: &str) -> Vec<(String, Vec<String>)> {
 /// Every expression of both files, with where it stands.
 fn expressions() -> Vec<(String, String)> {
     let mut found = Vec::new();
-    let rules: Value = serde_norway::from_str(ALERTS).expect("alerts.yaml is YAML");
+    let rules: Value = serde_saphyr::from_str(ALERTS).expect("alerts.yaml is YAML");
     for group in rules["groups"].as_array().expect("groups") {
         for rule in group["rules"].as_array().expect("rules") {
             let text = |name: &str| rule[name].as_str().unwrap_or_else(|| panic!("no {name}: {rule}"));

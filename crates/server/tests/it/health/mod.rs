@@ -265,7 +265,7 @@ fn print_the_findings() {
 /// Routes and silences in Alertmanager match on name and severity.
 #[test]
 fn the_alerts_of_earlier_releases_keep_their_names_and_severities() {
-    let rules: Value = serde_norway::from_str(&alert_rules()).expect("YAML");
+    let rules: Value = serde_saphyr::from_str(&alert_rules()).expect("YAML");
     let rules = rules["groups"][0]["rules"].as_array().expect("rules");
     let pages = "NodeDown NotReady WritesFail StoreOutOfService DamageStays MemberSuspect ContextsPruned \
         PeerAvoided Busy BucketStopped BackupOld";
