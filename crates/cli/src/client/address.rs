@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use torc_host::config::{self, ADMIN_SOCKET, Config, HTTP_PORT, Layers, home, join_host};
 use torc_host::http_client::{Credentials, Endpoint};
+use url::Url;
 
 use super::Client;
 use crate::terminal::note;
@@ -61,16 +62,23 @@ pub fn parse(text: &str) -> Result<Endpoint, String> {
         Some(address) => (address, Endpoint::Tls),
         None => (text.strip_prefix("http://").unwrap_or(text), Endpoint::Plain),
     };
-    let address = address.trim_end_matches('/');
-    match address.rsplit_once(':') {
-        Some((host, port)) if !host.is_empty() && !address.contains(['/', '@']) && port.parse::<u16>().is_ok() => {
-            Ok(endpoint(address.to_owned()))
-        }
-        _ => Err(format!(
+    host_and_port(address, None).map(endpoint).ok_or_else(|| {
+        format!(
             "write HOST:PORT, such as {SERVE}, or https://HOST:PORT, or unix:PATH; a node's HTTP port is its base port \
              + 2"
-        )),
+        )
+    })
+}
+
+/// Reads `HOST[:PORT]` from the end of a URL. `None` if it is malformed, or has a user, a path or a query.
+pub fn host_and_port(text: &str, default_port: Option<u16>) -> Option<String> {
+    let text = text.trim_end_matches('/');
+    if text.contains(['@', '/', '?', '#']) {
+        return None;
     }
+    // With a scheme that it knows, `Url` would forget a port such as 80.
+    let url = Url::parse(&format!("tcp://{text}")).ok()?;
+    Some(format!("{}:{}", url.host_str()?, url.port().or(default_port)?))
 }
 
 /// How the node is found if none is named.

@@ -3,6 +3,8 @@
 use torc_core::access::Secret;
 use torc_frontends::http::percent_decode;
 
+use crate::client::address::host_and_port;
+
 const DEFAULT_PORT: u16 = 2379;
 /// etcd's own tools write its endpoints with `http` and `https`.
 const SCHEMES: [(&str, bool); 4] = [("etcd", false), ("etcds", true), ("http", false), ("https", true)];
@@ -32,20 +34,10 @@ impl Address {
         const FORM: &str = "write etcd://HOST:PORT, or etcds://USER:PASSWORD@HOST:PORT";
         let (is_tls, rest) = split_scheme(url).ok_or(FORM)?;
         let (login, place) = rest.rsplit_once('@').unwrap_or(("", rest));
-        let place = place.strip_suffix('/').unwrap_or(place);
-        // The colons of `[::1]` set off no port.
-        let parts = if place.ends_with(']') {
-            None
-        } else {
-            place.rsplit_once(':')
-        };
-        let host_and_port = match parts {
-            _ if place.contains(',') => return Err("name one member of the etcd; each has all keys"),
-            _ if place.contains(['/', '?']) => return Err(FORM),
-            Some((host, port)) if !host.is_empty() && port.parse::<u16>().is_ok() => place.to_owned(),
-            None if !place.is_empty() => format!("{place}:{DEFAULT_PORT}"),
-            _ => return Err(FORM),
-        };
+        if place.contains(',') {
+            return Err("name one member of the etcd; each has all keys");
+        }
+        let host_and_port = host_and_port(place, Some(DEFAULT_PORT)).ok_or(FORM)?;
         let decode = |text| percent_decode(text).map_err(|_| "write a % in a user or a password as %25");
         let (user, password) = match (login.split_once(':'), usual_password) {
             _ if login.is_empty() => (None, Secret::new("")),

@@ -20,6 +20,7 @@ use super::snapshot::now_ms;
 use super::spool::{self, spool};
 use super::topology::{Primary, Topology};
 use super::{RedisArgs, tls};
+use crate::client::address::host_and_port;
 use crate::client::wrong_port;
 use crate::failure::Failure;
 
@@ -97,18 +98,7 @@ impl Address {
         let (place, "") = place.split_once('/').unwrap_or((place, "")) else {
             return Err("leave the database out of the address: all are copied, or the one that --database names");
         };
-        // The colons of `[::1]` set off no port.
-        let parts = if place.ends_with(']') {
-            None
-        } else {
-            place.rsplit_once(':')
-        };
-        let host_and_port = match parts {
-            _ if place.contains('?') => return Err(FORM),
-            Some((host, port)) if !host.is_empty() && port.parse::<u16>().is_ok() => place.to_owned(),
-            None if !place.is_empty() => format!("{place}:{DEFAULT_PORT}"),
-            _ => return Err(FORM),
-        };
+        let host_and_port = host_and_port(place, Some(DEFAULT_PORT)).ok_or(FORM)?;
         let decode = |text| percent_decode(text).map_err(|_| "write a % in a user or a password as %25");
         let (user, password) = match (login.split_once(':'), usual_password) {
             (Some((user, password)), _) => (decode(user)?, decode(password)?),
