@@ -165,6 +165,11 @@ impl Failure {
     }
 }
 
+pub fn malformed() -> Failure {
+    let why = "the node's answer has an unknown form; use the torc of its release";
+    Failure::local("bad_answer", why)
+}
+
 /// Repeats `work` while `goes_on` says so. Once an attempt's outcome is unknown, that failure is the one returned,
 /// unless a later attempt gets a real answer: the write may have been done.
 pub fn retry<T>(

@@ -10,9 +10,7 @@ use std::path::{Path, PathBuf};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use bytes::Bytes;
 use clap::{ArgGroup, Args};
-use http::Method;
 use serde::Deserialize;
 use serde_json::json;
 use torc_core::model::bucket::TABLES_BUCKET;
@@ -32,8 +30,9 @@ use super::tables::export::Tables;
 use super::{etcd, tables};
 use crate::client::paths::bucket_path;
 use crate::client::percent;
-use crate::failure::{Failure, Intent};
+use crate::failure::Failure;
 use crate::flags::values;
+use crate::session::pages::each_page;
 use crate::session::workers::WorkerPool;
 use crate::session::{Session, dynamodb};
 use crate::terminal::progress::ProgressMeter;
@@ -64,13 +63,6 @@ pub struct ExportArgs {
     /// consistent bucket always needs its majority
     #[arg(long, default_value = "quorum", value_parser = values::quorum)]
     pub r: String,
-}
-
-/// What `/v1/records/{bucket}` answers.
-#[derive(Deserialize)]
-struct Page {
-    items: Vec<Item>,
-    next: Option<String>,
 }
 
 /// Key and sort key are percent-encoded, the record's stored form is in base64.
@@ -424,39 +416,34 @@ fn copy(
 ) -> Result<(), Failure> {
     let mut last_key = String::new();
     let mut pieces = Pieces::default();
-    each_page(
-        bucket,
-        if is_consistent { "quorum" } else { r },
-        session,
-        |mut items| {
-            if is_consistent {
-                // Only the last key of a page can continue, and it does so at the start of the next page.
-                for item in items.first().into_iter().chain(items.iter().skip(1).next_back()) {
-                    if let Some(piece) = STANDARD
-                        .decode(&item.record)
-                        .ok()
-                        .and_then(|stored| Piece::decode(&stored.into()))
-                    {
-                        pieces.note(&item.key, piece.is_last);
-                    }
+    let path = records_path(bucket, if is_consistent { "quorum" } else { r });
+    each_page(&path, session, |mut items: Vec<Item>, _| {
+        if is_consistent {
+            // Only the last key of a page can continue, and it does so at the start of the next page.
+            for item in items.first().into_iter().chain(items.iter().skip(1).next_back()) {
+                if let Some(piece) = STANDARD
+                    .decode(&item.record)
+                    .ok()
+                    .and_then(|stored| Piece::decode(&stored.into()))
+                {
+                    pieces.note(&item.key, piece.is_last);
                 }
-            } else {
-                // A hash's head, the record with an empty sort key that stands for the hash itself, comes again on each
-                // page that has fields of it. Only the first is kept.
-                items.retain(|item| {
-                    std::mem::replace(&mut last_key, item.key.clone()) != item.key || !item.sort.is_empty()
-                });
             }
-            formatters
-                .ask(Part { items, is_consistent })?
-                .map_or(Ok(()), &mut write)?;
-            // The pieces of a key must keep their order.
-            if is_consistent {
-                formatters.take_all(&mut write)?;
-            }
-            Ok(())
-        },
-    )
+        } else {
+            // A hash's head, the record with an empty sort key that stands for the hash itself, comes again on each
+            // page that has fields of it. Only the first is kept.
+            items
+                .retain(|item| std::mem::replace(&mut last_key, item.key.clone()) != item.key || !item.sort.is_empty());
+        }
+        formatters
+            .ask(Part { items, is_consistent })?
+            .map_or(Ok(()), &mut write)?;
+        // The pieces of a key must keep their order.
+        if is_consistent {
+            formatters.take_all(&mut write)?;
+        }
+        Ok(())
+    })
     .map_err(|why| in_own_words(why, is_consistent))?;
     for key in pieces.unfinished() {
         note(&format!(
@@ -496,35 +483,15 @@ fn incomplete(missing: &[(String, Failure)], args: &ExportArgs) -> Failure {
     failure
 }
 
-fn each_page(
-    bucket: &str,
-    r: &str,
-    session: &mut Session,
-    mut take: impl FnMut(Vec<Item>) -> Result<(), Failure>,
-) -> Result<(), Failure> {
-    let bucket = percent::encode(bucket.as_bytes());
-    let mut start = None;
-    loop {
-        // Read strictly, so that the export shows no state that a later read could miss. With fewer answers, that would
-        // need more replicas.
-        let query = percent::query(&[
-            ("start", start),
-            ("limit", Some(PAGE_ITEMS.to_string())),
-            ("r", Some(r.to_owned())),
-            ("strict", (r == "quorum").then(|| "true".to_owned())),
-        ]);
-        let page = session.with_retries(|session| page(session, &format!("/v1/records/{bucket}{query}")))?;
-        take(page.items)?;
-        start = page.next;
-        if start.is_none() {
-            return Ok(());
-        }
-    }
-}
-
-fn page(session: &mut Session, target: &str) -> Result<Page, Failure> {
-    let answer = session.call(Intent::Read, Method::GET, target, &[], Bytes::new(), &[200])?;
-    serde_json::from_slice(&answer.body).map_err(|error| bad_answer(&format!("{target}: {error}")))
+fn records_path(bucket: &str, r: &str) -> String {
+    // Read strictly, so that the export shows no state that a later read could miss. With fewer answers, that would
+    // need more replicas.
+    let query = percent::query(&[
+        ("limit", Some(PAGE_ITEMS.to_string())),
+        ("r", Some(r.to_owned())),
+        ("strict", (r == "quorum").then(|| "true".to_owned())),
+    ]);
+    format!("/v1/records/{}{query}", percent::encode(bucket.as_bytes()))
 }
 
 /// The file of a bucket in a directory that holds all.

@@ -6,6 +6,7 @@ pub mod findings;
 pub mod global_args;
 pub mod members;
 pub mod namesakes;
+pub mod pages;
 pub mod workers;
 
 use std::time::{Duration, Instant};

@@ -12,11 +12,12 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use torc_core::model::key::FIELD_PREFIX;
 
-use super::copy::{Counts, KeyCopy, decoded, each_page, malformed, run, word};
+use super::copy::{Counts, KeyCopy, decoded, run, word};
 use crate::client::percent;
-use crate::failure::{Failure, Intent};
+use crate::failure::{Failure, Intent, malformed};
 use crate::keys::put::header;
 use crate::session::Session;
+use crate::session::pages::each_page;
 use crate::session::workers::WorkerPool;
 
 /// The fields of a page and their values must fit into one command of `/v1/redis`, which has 1,000 words.
@@ -78,7 +79,7 @@ pub fn copy(copy: &KeyCopy, has_siblings: bool, session: &mut Session) -> Result
         (copy.choice.keys.iter()).try_for_each(|key| ask(Bytes::copy_from_slice(key)))?;
     } else {
         let mut last = None;
-        let path = format!("/v1/keys/{}?limit=1000", copy.temporary);
+        let path = format!("/v1/keys/{}?limit=1000&consistency=strong", copy.temporary);
         each_page(&path, session, |listed: Vec<Listed>, _| {
             for Listed { key } in listed {
                 // A key is listed with each of its sort keys.
@@ -107,7 +108,7 @@ impl RedisKey {
 impl OneKey<'_> {
     fn copy(&mut self, has_siblings: bool, session: &mut Session) -> Result<(), Failure> {
         let path = format!(
-            "/v1/kv/{}?key={}&limit={PAGE_RECORDS}",
+            "/v1/kv/{}?key={}&limit={PAGE_RECORDS}&consistency=strong",
             self.copy.temporary,
             percent::encode(self.key)
         );

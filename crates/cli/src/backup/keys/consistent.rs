@@ -6,9 +6,10 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use torc_redis::Piece;
 
-use super::copy::{Counts, KeyCopy, decoded, each_page, malformed, run, word};
-use crate::failure::Failure;
+use super::copy::{Counts, KeyCopy, decoded, run, word};
+use crate::failure::{Failure, malformed};
 use crate::session::Session;
+use crate::session::pages::each_page;
 
 #[derive(Deserialize)]
 struct Record {
@@ -20,7 +21,7 @@ struct Record {
 pub fn copy(copy: &KeyCopy, session: &mut Session) -> Result<Counts, Failure> {
     let mut counts = Counts::default();
     // A page has at most one piece of each key, so its pipeline may be sent twice.
-    let path = format!("/v1/records/{}?limit=1000", copy.temporary);
+    let path = format!("/v1/records/{}?limit=1000&consistency=strong", copy.temporary);
     each_page(&path, session, |records: Vec<Record>, session| {
         let mut commands = Vec::new();
         let mut completed = Vec::new();

@@ -6,12 +6,10 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use http::Method;
-use serde::Deserialize;
-use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use torc_frontends::http::percent_decode;
 
-use crate::failure::{Failure, Intent};
+use crate::failure::{Failure, Intent, malformed};
 use crate::session::{Session, typed};
 
 #[derive(Clone)]
@@ -40,12 +38,6 @@ pub struct Counts {
     pub named: BTreeMap<Vec<u8>, bool>,
 }
 
-#[derive(Deserialize)]
-struct Page<T> {
-    items: Vec<T>,
-    next: Option<String>,
-}
-
 impl Choice {
     pub fn has(&self, key: &[u8]) -> bool {
         self.keys.contains(key) || self.prefixes.iter().any(|prefix| key.starts_with(prefix))
@@ -59,22 +51,6 @@ impl Counts {
         if choice.keys.contains(key) {
             *self.named.entry(key.to_vec()).or_default() |= is_restored;
         }
-    }
-}
-
-/// Reads a listing, whose `path` has a query.
-pub fn each_page<T: DeserializeOwned>(
-    path: &str,
-    session: &mut Session,
-    mut take: impl FnMut(Vec<T>, &mut Session) -> Result<(), Failure>,
-) -> Result<(), Failure> {
-    let mut start = String::new();
-    loop {
-        let target = format!("{path}&consistency=strong{start}");
-        let page: Page<T> = session.with_retries(|session| session.read(&target))?;
-        take(page.items, session)?;
-        let Some(next) = page.next else { return Ok(()) };
-        start = format!("&start={next}");
     }
 }
 
@@ -106,9 +82,4 @@ pub fn word(bytes: &[u8]) -> Value {
 /// A key or sort key of a listing.
 pub fn decoded(name: &str) -> Result<Bytes, Failure> {
     percent_decode(name).map_err(|_| malformed())
-}
-
-pub fn malformed() -> Failure {
-    let why = "the node's answer has an unknown form; use the torc of its release";
-    Failure::local("bad_answer", why)
 }

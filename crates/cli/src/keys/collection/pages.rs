@@ -6,9 +6,9 @@ use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 use torc_frontends::http::percent_decode;
 
-use super::target::{Mode, Target, gone, malformed, replaced};
+use super::target::{Mode, Target, gone, replaced};
 use crate::client::percent;
-use crate::failure::Failure;
+use crate::failure::{Failure, malformed};
 use crate::session::Session;
 
 /// The most items that a node lists at once.

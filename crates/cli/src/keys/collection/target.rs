@@ -4,7 +4,7 @@ use http::Method;
 use serde_json::{Value, json};
 
 use crate::client::percent;
-use crate::failure::{Failure, Intent};
+use crate::failure::{Failure, Intent, malformed};
 use crate::session::Session;
 
 /// The mode of the collection's bucket.
@@ -91,11 +91,4 @@ pub fn gone() -> Failure {
 
 pub fn replaced() -> Failure {
     Failure::local("key_changed", "the key got another type while it was read; try again")
-}
-
-pub fn malformed() -> Failure {
-    Failure::local(
-        "bad_answer",
-        "the node's answer has an unknown form; use the torc of its release",
-    )
 }

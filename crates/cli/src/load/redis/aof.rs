@@ -57,8 +57,7 @@ impl Manifest {
     /// The error is a sentence about the manifest.
     pub fn parse(text: &str) -> Result<Self, String> {
         let mut manifest = Self::default();
-        let lines = text.trim_start_matches('\u{feff}').lines();
-        for (number, line) in (1..).zip(lines.flat_map(|line| line.split('\r')).map(str::trim)) {
+        for (number, line) in (1..).zip(text.lines().flat_map(|line| line.split('\r')).map(str::trim)) {
             if !line.is_empty() && !line.starts_with('#') {
                 manifest.add(line).map_err(|why| format!("line {number} {why}"))?;
             }

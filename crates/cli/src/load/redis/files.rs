@@ -17,6 +17,7 @@ use super::translation::{Effect, translate};
 use super::{RedisArgs, compression, snapshot};
 use crate::failure::Failure;
 use crate::input::rereadable::Rereadable;
+use crate::input::text::Text;
 use crate::input::{gzip, unreadable};
 use crate::terminal::progress::ProgressMeter;
 
@@ -129,7 +130,7 @@ fn refused(path: &Path, why: &str) -> Failure {
 impl Saved {
     pub fn of_manifest(path: &Path) -> Result<Self, Failure> {
         let file = Rereadable::open(Some(path))?;
-        let text = io::read_to_string(file.content().take(MANIFEST_BYTES_MAX + 1));
+        let text = io::read_to_string(Text::new(file.content(), None).take(MANIFEST_BYTES_MAX + 1));
         let manifest = match text.map_err(|error| error.to_string()) {
             Ok(text) if text.len() as u64 > MANIFEST_BYTES_MAX => {
                 Err(format!("it has more than {MANIFEST_BYTES_MAX} bytes"))
