@@ -10,6 +10,9 @@
 use std::collections::VecDeque;
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream};
+use std::time::Duration;
+
+use torc_core::base::backoff::Backoff;
 
 use super::mix::Kind;
 use super::protocol::{Protocol, Reply, Verdict};
@@ -18,9 +21,8 @@ use super::socket::{Socket, Tls};
 use super::source::Source;
 use super::value::Values;
 
-/// The first and the longest pause before reconnecting. The pause doubles with each failure.
-const BACKOFF_FIRST_NS: u64 = 10_000_000;
-const BACKOFF_LAST_NS: u64 = 1_000_000_000;
+/// The pauses before reconnecting.
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(10), Duration::from_secs(1));
 
 /// The read buffer's first size; it grows to the largest reply.
 const READ_BYTES: usize = 16 << 10;
@@ -88,7 +90,7 @@ pub(crate) struct Connection {
     write_backs: Vec<WriteBack>,
     /// Since when a reply has been awaited without any bytes arriving.
     waiting_since_ns: u64,
-    backoff_ns: u64,
+    backoff: Backoff,
     connected_before: bool,
     /// In an open loop (a run at a fixed rate): how many operations have come due for this connection.
     pub arrived: u64,
@@ -111,7 +113,7 @@ impl Connection {
             flight: VecDeque::new(),
             write_backs: Vec::new(),
             waiting_since_ns: 0,
-            backoff_ns: BACKOFF_FIRST_NS,
+            backoff: BACKOFF,
             connected_before: false,
             arrived: 0,
             taken: 0,
@@ -273,7 +275,7 @@ impl Connection {
             self.lose("malformed reply", "a reply to nothing", now_ns, bench);
             return false;
         };
-        self.backoff_ns = BACKOFF_FIRST_NS;
+        self.backoff = BACKOFF;
         let Flight {
             kind,
             key,
@@ -431,9 +433,8 @@ impl Connection {
         self.input_start = 0;
         self.input_end = 0;
         self.link = Link::Down {
-            retry_ns: now_ns + self.backoff_ns,
+            retry_ns: now_ns + self.backoff.next_pause().as_nanos() as u64,
         };
-        self.backoff_ns = (self.backoff_ns * 2).min(BACKOFF_LAST_NS);
     }
 }
 

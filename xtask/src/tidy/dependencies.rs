@@ -16,7 +16,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
         "torc-frontends",
         &["torc-txn", "torc-redis", "torc-dynamodb", "torc-etcd", "torc-core"],
     ),
-    ("torc-bench", &["torc-frontends"]),
+    ("torc-bench", &["torc-core", "torc-frontends"]),
     (
         "torc-sim",
         &[

@@ -1,5 +1,6 @@
 //! Foundations: ids, time, randomness, limits, codecs and planted bugs. This module imports nothing else of the core.
 
+pub mod backoff;
 pub(crate) mod cursor;
 pub(crate) mod deadlines;
 pub(crate) mod fair_queue;

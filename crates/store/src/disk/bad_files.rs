@@ -12,12 +12,13 @@ use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
+use torc_core::base::backoff::Backoff;
+
 use crate::base::lock::lock;
 use crate::base::ranges::NameRange;
 
 /// The pause after a failed step of a repair doubles within these bounds, since each try may copy many tables.
-const PAUSE_MIN: Duration = Duration::from_secs(5);
-const PAUSE_MAX: Duration = Duration::from_secs(600);
+const BACKOFF: Backoff = Backoff::new(Duration::from_secs(5), Duration::from_secs(600));
 
 /// What is known of a file, from the least to the worst.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -34,7 +35,7 @@ struct BadFile {
     verdict: Verdict,
     /// When the next step of its repair is due.
     due: Instant,
-    pause: Duration,
+    backoff: Backoff,
     /// The ranges of storage keys that its repair loses, as reported to the node. The repair waits for the node's
     /// order to discard them.
     reported: Vec<NameRange>,
@@ -54,7 +55,7 @@ impl BadFiles {
         let file = files.entry(path.to_owned()).or_insert_with(|| BadFile {
             verdict: Verdict::Suspected,
             due: Instant::now(),
-            pause: PAUSE_MIN,
+            backoff: BACKOFF,
             reported: Vec::new(),
         });
         if verdict <= file.verdict {
@@ -85,8 +86,7 @@ impl BadFiles {
 
     pub(crate) fn postpone(&self, path: &Path, now: Instant) {
         if let Some(file) = lock(&self.files).get_mut(path) {
-            file.due = now + file.pause;
-            file.pause = PAUSE_MAX.min(2 * file.pause);
+            file.due = now + file.backoff.next_pause();
         }
     }
 

@@ -5,6 +5,8 @@ use std::collections::BTreeSet;
 use std::io;
 use std::time::{Duration, Instant};
 
+use torc_core::base::backoff::Backoff;
+
 use crate::base::lock::lock;
 use crate::maintenance::health::space_for_merges;
 use crate::shared::state::Shared;
@@ -12,15 +14,15 @@ use crate::tables::error::is_lost;
 
 /// While the node has clients, a pause of this many times its length follows each file.
 const PAUSE_FACTOR: u32 = 2;
-/// The pause while nothing can be done, doubled each time up to the second.
+/// The pause while nothing can be done. It doubles whenever the merges of a batch free no file.
 const RETRY_MIN: Duration = Duration::from_secs(1);
-const RETRY_MAX: Duration = Duration::from_secs(6 * 3_600);
+const BACKOFF: Backoff = Backoff::new(RETRY_MIN, Duration::from_secs(6 * 3_600));
 /// Under steady writes there is always another range to merge. A batch ends after so many merges for each table.
 const MERGES_PER_TABLE: usize = 4;
 
 pub(crate) struct Conversion {
     pub due: Instant,
-    retry_after: Duration,
+    backoff: Backoff,
     /// How many blob files the last step has found.
     files_count: usize,
     /// The blob files that have no live values any more, or wait for their repair.
@@ -33,7 +35,7 @@ impl Conversion {
     pub(crate) fn new() -> Self {
         Self {
             due: Instant::now(),
-            retry_after: RETRY_MIN,
+            backoff: BACKOFF,
             files_count: 0,
             done: BTreeSet::new(),
             batch_bytes: 0,
@@ -54,7 +56,7 @@ impl Conversion {
         }
         let files = tables.blob_files();
         if files.len() < std::mem::replace(&mut self.files_count, files.len()) {
-            self.retry_after = RETRY_MIN;
+            self.backoff = BACKOFF;
         }
         self.done.retain(|done| files.binary_search(done).is_ok());
         if self.done.is_empty() {
@@ -66,8 +68,7 @@ impl Conversion {
             self.merges_left = if has_more { self.merges_left - 1 } else { 0 };
             self.batch_bytes = 0;
             if self.merges_left == 0 && tables.blob_files().len() >= files.len() {
-                self.due = Instant::now() + self.retry_after;
-                self.retry_after = RETRY_MAX.min(2 * self.retry_after);
+                self.due = Instant::now() + self.backoff.next_pause();
                 // What is left may have been passed over for damage that has gone.
                 self.done.clear();
                 return Ok(());

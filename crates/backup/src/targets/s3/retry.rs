@@ -11,6 +11,7 @@ use object_store::client::{
     HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService,
 };
 use tokio::time::{Instant, sleep, timeout};
+use torc_core::base::backoff::Backoff;
 
 use crate::format::sealing::random;
 use crate::targets::s3::connector::{Connector, Fault, is_transient};
@@ -22,8 +23,7 @@ const OUTAGE_MAX: Duration = Duration::from_secs(120);
 /// The first attempt ends after this much silence. Each later one waits twice as long, for the sake of slow servers.
 const FIRST_SILENCE: Duration = Duration::from_secs(10);
 const SILENCE_MAX: Duration = Duration::from_secs(60);
-const FIRST_PAUSE: Duration = Duration::from_millis(100);
-const PAUSE_MAX: Duration = Duration::from_secs(5);
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(5));
 /// S3 gives these codes with a status of 400 or 409, though another attempt may succeed.
 const TRANSIENT_CODES: [&str; 4] = ["RequestTimeout", "OperationAborted", "IncompleteBody", "SlowDown"];
 
@@ -43,13 +43,14 @@ impl Retrying {
     /// refusal.
     async fn send_with_retries(&self, request: &HttpRequest) -> Result<Response<Bytes>, String> {
         let began = Instant::now();
-        let mut pause = FIRST_PAUSE;
-        let mut silence = FIRST_SILENCE.min(self.outage_max / 3);
+        let mut backoff = BACKOFF;
+        let mut silence = Backoff::new(FIRST_SILENCE.min(self.outage_max / 3), SILENCE_MAX);
         loop {
             // Decide before the attempt whether it is the last: an attempt that began during an outage may hang until
             // the outage is over, and must then be repeated.
             let is_last = began.elapsed() >= self.outage_max;
-            let attempt = timeout(self.outage_max, self.connector.send(request.clone(), silence)).await;
+            let sending = self.connector.send(request.clone(), silence.next_pause());
+            let attempt = timeout(self.outage_max, sending).await;
             let late = |_| Err(Fault::Transient(format!("no answer in {:.0?}", self.outage_max)));
             let why = match attempt.unwrap_or_else(late) {
                 Ok(answer) if is_last || !is_worth_retrying(&answer) => return Ok(answer),
@@ -57,15 +58,13 @@ impl Retrying {
                 Err(Fault::Transient(why)) if !is_last => why,
                 Err(Fault::Transient(why) | Fault::Permanent(why)) => return Err(why),
             };
-            if pause == FIRST_PAUSE {
+            if backoff == BACKOFF {
                 // The URL is not logged, since that of a request for credentials contains a token.
                 tracing::info!(host = request.uri().host(), why, "a request of a backup is repeated");
             }
             // The jitter keeps the nodes from returning all at once.
             let share = 0.5 + f64::from(random::<1>()[0]) / 512.0;
-            sleep(pause.min(self.outage_max / 4).mul_f64(share)).await;
-            pause = PAUSE_MAX.min(2 * pause);
-            silence = SILENCE_MAX.min(2 * silence);
+            sleep(backoff.next_pause().min(self.outage_max / 4).mul_f64(share)).await;
         }
     }
 

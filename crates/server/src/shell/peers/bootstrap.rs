@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, bail, ensure};
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
+use torc_core::base::backoff::Backoff;
 use torc_core::base::features;
 use torc_core::base::id::{NodeId, Token};
 use torc_core::cluster::handshake::{Bootstrap, Hello, Next, Reply};
@@ -37,9 +38,8 @@ use crate::shell::system::random::seed;
 use crate::shell::system::signals::{Stop, StopRequest};
 use crate::shell::system::systemd;
 
-/// The first wait between two rounds; doubled up to `ROUND_PAUSE_MAX`.
-const ROUND_PAUSE_MIN: Duration = Duration::from_millis(10);
-const ROUND_PAUSE_MAX: Duration = Duration::from_millis(250);
+/// The waits between two rounds.
+const ROUND_BACKOFF: Backoff = Backoff::new(Duration::from_millis(10), Duration::from_millis(250));
 /// Nodes that are started together find one another in this time. After it, the log and clients are told what the node
 /// waits for.
 const QUIET_TIME: Duration = Duration::from_secs(2);
@@ -160,8 +160,9 @@ async fn find_cluster(
     let began = Instant::now();
     let mut told = String::new();
     let mut told_at = Instant::now();
-    let mut pause = ROUND_PAUSE_MIN;
+    let mut backoff = ROUND_BACKOFF;
     loop {
+        let mut pause = backoff.next_pause();
         // Also call any member that has dialled this address for one of its peers: this node may be that peer, and have
         // lost its disk.
         let seeker = bootstrap.borrow().seeker().and_then(peer_address);
@@ -215,7 +216,6 @@ async fn find_cluster(
             }
         }
         tokio::time::sleep(pause).await;
-        pause = (pause * 2).clamp(ROUND_PAUSE_MIN, ROUND_PAUSE_MAX);
     }
 }
 

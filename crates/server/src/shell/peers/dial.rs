@@ -7,6 +7,7 @@ use std::time::Duration;
 use anyhow::{bail, ensure};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
+use torc_core::base::backoff::Backoff;
 use torc_core::base::id::NodeId;
 use torc_core::cluster::handshake::{Hello, Lesson, Reply};
 use torc_core::cluster::{Snapshot, Unready};
@@ -16,8 +17,8 @@ use crate::shell::peers::Membership;
 use crate::shell::peers::handshake::Call;
 use crate::shell::peers::transport::Distrusted;
 
-/// The first wait before a peer is called again; doubled up to `RETRY_TIME_MAX`.
-const RETRY_TIME_MIN: Duration = Duration::from_millis(20);
+/// The waits before a peer is called again.
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(20), RETRY_TIME_MAX);
 /// The longest wait between two calls.
 pub const RETRY_TIME_MAX: Duration = Duration::from_millis(500);
 /// How often a node that misses a peer asks elsewhere.
@@ -35,12 +36,12 @@ enum Source {
 
 /// Calls a peer whenever there is no link to it, for as long as it is a member.
 pub async fn keep_link(membership: Rc<Membership>, peer: NodeId) {
-    let mut wait = RETRY_TIME_MIN;
+    let mut backoff = BACKOFF;
     let mut reported = String::new();
     for attempt in 0_u64.. {
         while membership.is_linked(peer) {
             membership.unlinked.notified().await;
-            wait = RETRY_TIME_MIN;
+            backoff = BACKOFF;
         }
         let Some((name, listed)) = listed(&membership, peer) else {
             break;
@@ -54,14 +55,14 @@ pub async fn keep_link(membership: Rc<Membership>, peer: NodeId) {
         match call(&membership, &address, source, Some(peer)).await {
             Ok(Some((hello, call))) => {
                 membership.link(peer, &hello, call).await;
-                wait = RETRY_TIME_MIN;
+                backoff = BACKOFF;
                 reported = String::new();
             }
             Ok(None) => reported.clear(),
             Err(error) => {
                 let error = format!("{error:#}");
                 // The first calls often fail because the peer is just starting.
-                if wait == RETRY_TIME_MAX && source == Source::Trusted && error != reported {
+                if backoff.is_at_max() && source == Source::Trusted && error != reported {
                     tracing::warn!(
                         peer = name,
                         address,
@@ -72,8 +73,7 @@ pub async fn keep_link(membership: Rc<Membership>, peer: NodeId) {
                 }
             }
         }
-        sleep(wait).await;
-        wait = (wait * 2).min(RETRY_TIME_MAX);
+        sleep(backoff.next_pause()).await;
     }
     membership.moved.borrow_mut().remove(&peer);
     membership.linked.borrow_mut().remove(&peer);
