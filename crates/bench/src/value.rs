@@ -30,9 +30,11 @@ impl Values {
     /// Values of exactly `size` random letters and digits.
     pub(crate) fn letters(size: usize, random: &mut SmallRng) -> Values {
         const ALPHABET: &[u8; 64] = b"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_";
-        let pool = (0..POOL_BYTES + size)
-            .map(|_| ALPHABET[random.random_range(0..ALPHABET.len())])
-            .collect();
+        let mut pool = vec![0_u8; POOL_BYTES + size];
+        random.fill(&mut pool[..]);
+        for byte in &mut pool {
+            *byte = ALPHABET[usize::from(*byte % 64)];
+        }
         Values::Letters { pool, size }
     }
 
