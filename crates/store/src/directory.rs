@@ -10,16 +10,13 @@ use std::fs::{File, TryLockError};
 use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
-use std::sync::Mutex;
-use std::sync::atomic::{AtomicU32, Ordering};
 
 use rustix::fs::Access;
 
 use crate::api::error::OpenError;
 use crate::api::options::StoreOptions;
-use crate::base;
 use crate::disk::errors::is_absent;
-use crate::disk::files::{create, is_displaced, is_shared, open, sync_ancestors, sync_parent};
+use crate::disk::files::{is_displaced, is_shared, open, sync_ancestors, sync_parent};
 use crate::disk::missing::Missing;
 use crate::disk::replace::{move_aside, replace};
 use crate::values::file_name::FileName;
@@ -27,15 +24,12 @@ use crate::wal::format::Salt;
 use crate::wal::recovery::is_named_as_segment;
 use crate::wal::reserve;
 
-/// The newest version of the on-disk format that this release reads and writes. A start replays the cluster group's
-/// log, so new rules of that group need a new format too, to which a directory must rise before it logs by them.
+/// The version of the on-disk format that this release writes. Opening a directory raises it to this. A start replays
+/// the cluster group's log, so new rules of that group need a new format too.
 pub const FORMAT: u32 = 9;
 /// The first format with value files.
-pub(crate) const VALUE_FILES_FORMAT: u32 = 9;
-/// The first format with apply markers.
-pub(crate) const MARKERS_FORMAT: u32 = 8;
-/// The format without apply markers. A directory begins with it, and keeps it as long as its node may have to go back
-/// to a release that knows no later one.
+const VALUE_FILES_FORMAT: u32 = 9;
+/// The oldest format that a store opens.
 const FIRST_FORMAT: u32 = 7;
 /// The folder in which format 1 kept its data, with another storage engine.
 const OLD_ENGINE: &str = "engine";
@@ -43,8 +37,6 @@ pub(crate) const IDENTITY: &str = "identity";
 const BEGINNING: &str = "torc-store\nformat ";
 /// The identity file's name while a store is being created. A start that finds it creates the store again.
 const UNFINISHED: &str = "identity.new";
-/// The name of a changed identity file until it replaces the old one.
-const RAISED: &str = "identity.raised";
 pub(crate) const LOCK: &str = "lock";
 pub(crate) const STORE: &str = "store";
 /// The folders of the two LSM trees, within that of the tables.
@@ -73,6 +65,8 @@ pub(crate) struct Directory {
     lock: Lock,
     /// The lines of the identity file between the format and the checksum.
     owner: String,
+    /// The format that the store writes.
+    format: u32,
     /// The directory held no store, so one is being created.
     pub is_new: bool,
     pub salt: Salt,
@@ -99,17 +93,20 @@ impl Directory {
             salt_if_ours(options)?;
         }
         let lock = lock(&dir)?;
+        let format = if options.writes_format_8 { 8 } else { FORMAT };
         let (salt, is_new) = match salt_if_ours(options)? {
             Some(salt) => (salt, false),
             None => {
                 let leftovers = own_files(&dir)?;
-                (create_identity(options, &leftovers).map_err(OpenError::io(&dir))?, true)
+                let salt = create_identity(options, format, &leftovers);
+                (salt.map_err(OpenError::io(&dir))?, true)
             }
         };
         Ok(Self {
             dir,
             lock,
             owner: owner_lines(options, salt),
+            format,
             is_new,
             salt,
         })
@@ -127,10 +124,19 @@ impl Directory {
         Ok(())
     }
 
-    pub(crate) fn format(&self) -> io::Result<Format> {
+    /// True if the identity file names a format that has a folder of value files.
+    pub(crate) fn needs_value_files(&self) -> bool {
+        format_of(&self.dir) >= Some(VALUE_FILES_FORMAT)
+    }
+
+    /// Durably raises an older format, so that the releases that can't read what the store writes refuse the directory.
+    /// The folder of value files must be durable already.
+    pub(crate) fn raise_format(&self) -> io::Result<()> {
+        if !self.is_new && format_of(&self.dir) < Some(self.format) {
+            return write_identity(&self.dir.join(IDENTITY), self.format, &self.owner);
+        }
         // A process that was killed may have replaced the identity file without making that durable.
-        File::open(&self.dir)?.sync_all()?;
-        Ok(Format::new(&self.dir, format_of(&self.dir).unwrap_or(FIRST_FORMAT)))
+        File::open(&self.dir)?.sync_all()
     }
 
     /// The directory and the folders down to the log and the trees, each before those within it.
@@ -140,9 +146,9 @@ impl Directory {
     }
 
     /// The lock and the identity file, if another program has deleted or changed them.
-    pub(crate) fn missing(&self, format: &Format) -> Vec<Missing> {
+    pub(crate) fn missing(&self) -> Vec<Missing> {
         let lock = self.lacks_lock().then_some(LOCK);
-        let names = lock.into_iter().chain(self.lacks_identity(format).then_some(IDENTITY));
+        let names = lock.into_iter().chain(self.lacks_identity().then_some(IDENTITY));
         names.map(|name| Missing::savable(self.dir.join(name))).collect()
     }
 
@@ -161,16 +167,14 @@ impl Directory {
     }
 
     /// Puts back what is [missing](Self::missing). Fails if another process has locked the directory meanwhile.
-    pub(crate) fn save(&mut self, format: &Format) -> io::Result<()> {
+    pub(crate) fn save(&mut self) -> io::Result<()> {
         if self.lacks_lock() {
             self.lock = lock(&self.dir).map_err(io::Error::other)?;
         }
-        let _no_raising = base::lock::lock(&format.writing);
-        if self.lacks_identity(format) {
+        if self.lacks_identity() {
             let path = self.dir.join(IDENTITY);
-            let text = identity_text(format.number(), &self.owner);
             move_aside(&path)?;
-            replace(&path, |file| file.write_all_at(text.as_bytes(), 0))?;
+            write_identity(&path, self.format, &self.owner)?;
         }
         Ok(())
     }
@@ -179,11 +183,9 @@ impl Directory {
         is_displaced(&self.lock.0, &self.dir.join(LOCK))
     }
 
-    fn lacks_identity(&self, format: &Format) -> bool {
-        // The format may just be being raised.
-        let mut formats = format.number()..=FORMAT;
+    fn lacks_identity(&self) -> bool {
         match std::fs::read(self.dir.join(IDENTITY)) {
-            Ok(found) => !formats.any(|format| found == identity_text(format, &self.owner).as_bytes()),
+            Ok(found) => found != identity_text(self.format, &self.owner).as_bytes(),
             Err(error) => is_absent(&error) || error.kind() == ErrorKind::IsADirectory,
         }
     }
@@ -195,65 +197,10 @@ impl Directory {
     }
 }
 
-/// The format of an open directory. The node's thread asks for a later one, and the log's writer raises it.
-#[derive(Debug)]
-pub(crate) struct Format {
-    dir: PathBuf,
-    wanted: AtomicU32,
-    /// What the identity file durably names.
-    number: AtomicU32,
-    /// Held while the identity file is replaced.
-    writing: Mutex<()>,
-}
-
-impl Format {
-    pub(crate) fn new(dir: &Path, found: u32) -> Self {
-        Self {
-            dir: dir.to_owned(),
-            wanted: AtomicU32::new(found),
-            number: AtomicU32::new(found),
-            writing: Mutex::default(),
-        }
-    }
-
-    /// Asks for a format. True once the identity file durably names it or a later one, so that older releases refuse
-    /// the directory.
-    pub(crate) fn ask_for(&self, format: u32) -> bool {
-        let has_it = self.number() >= format;
-        if !has_it {
-            self.wanted.fetch_max(format, Ordering::Relaxed);
-        }
-        has_it
-    }
-
-    pub(crate) fn number(&self) -> u32 {
-        self.number.load(Ordering::Acquire)
-    }
-
-    pub(crate) fn is_due(&self) -> bool {
-        self.wanted.load(Ordering::Relaxed) > self.number()
-    }
-
-    /// Replaces the identity file atomically.
-    pub(crate) fn raise(&self) -> io::Result<()> {
-        let _alone = base::lock::lock(&self.writing);
-        let text = std::fs::read_to_string(self.dir.join(IDENTITY))?;
-        let rest = without_sum(&text).and_then(|whole| whole.strip_prefix(BEGINNING)?.split_once('\n'));
-        let (_, rest) = rest.ok_or_else(|| io::Error::other("the identity file is damaged"))?;
-        let wanted = self.wanted.load(Ordering::Relaxed);
-        write_identity(&self.dir.join(RAISED), wanted, rest)?;
-        std::fs::rename(self.dir.join(RAISED), self.dir.join(IDENTITY))?;
-        File::open(&self.dir)?.sync_all()?;
-        self.number.store(wanted, Ordering::Release);
-        Ok(())
-    }
-}
-
-/// `rest` is the lines between the format and the checksum.
+/// Replaces an identity file atomically and durably. `rest` is the lines between the format and the checksum.
 fn write_identity(path: &Path, format: u32, rest: &str) -> io::Result<()> {
-    let mut file = create(path)?;
-    file.write_all(identity_text(format, rest).as_bytes())?;
-    file.sync_all()
+    let text = identity_text(format, rest);
+    replace(path, |file| file.write_all_at(text.as_bytes(), 0)).map(drop)
 }
 
 fn identity_text(format: u32, rest: &str) -> String {
@@ -265,17 +212,16 @@ fn owner_lines(options: &StoreOptions, salt: Salt) -> String {
 }
 
 /// Removes what an interrupted start has left, and writes a new identity file under its temporary name.
-fn create_identity(options: &StoreOptions, leftovers: &[PathBuf]) -> io::Result<Salt> {
+fn create_identity(options: &StoreOptions, format: u32, leftovers: &[PathBuf]) -> io::Result<Salt> {
     let dir = &options.dir;
     for left in leftovers {
         std::fs::remove_file(left)?;
         sync_parent(left)?;
     }
     let salt = getrandom::u64()?;
-    let text = identity_text(FIRST_FORMAT, &owner_lines(options, salt));
     // A loss of power may bring back a leftover that a killed start has deleted. Without an unfinished identity that
     // would count as damage, so the earlier identity is replaced atomically.
-    replace(&dir.join(UNFINISHED), |file| file.write_all_at(text.as_bytes(), 0))?;
+    write_identity(&dir.join(UNFINISHED), format, &owner_lines(options, salt))?;
     Ok(salt)
 }
 
@@ -391,7 +337,7 @@ fn is_unfinished(dir: &Path, own_files: &[PathBuf]) -> bool {
 }
 
 /// The salt if the directory holds this node's data, `None` if it holds none.
-fn salt_if_ours(options: &StoreOptions) -> Result<Option<Salt>, OpenError> {
+pub(crate) fn salt_if_ours(options: &StoreOptions) -> Result<Option<Salt>, OpenError> {
     let dir = &options.dir;
     let file = dir.join(IDENTITY);
     match std::fs::read(&file) {

@@ -32,6 +32,7 @@ pub use api::missing_files::{FilesState, MissingFiles};
 pub use api::options::{Budget, FsyncFault, StoreOptions};
 pub use api::stats::{SYNC_BUCKET_BOUNDS_US, StoreStats, Upkeep};
 pub use base::priority::give_way;
+pub use boot::read_logs;
 pub use damage::salvage::salvage;
 pub use damage::start_paths::start_paths;
 pub use directory::{FORMAT, check, format_of, set_aside, spend_reserve};

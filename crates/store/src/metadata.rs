@@ -26,15 +26,12 @@ const VERSION: u8 = 1;
 /// The prefix of all facts' names. It is a bucket id that no bucket has.
 const FACTS: [u8; 4] = [0xff; 4];
 /// The clock's mark is the high-water mark of the node's hybrid logical clock, which keeps timestamps from going back
-/// after a crash. It is stored as if it were the boots of a peer with this id, which no cluster has. That lets a node
-/// be downgraded: release 0.3.0 takes a fact of an unknown kind for damage, but ignores an unknown peer.
+/// after a crash. It is stored as if it were the boots of a peer with this id, which no cluster has.
 const CLOCK_MARK_PEER: NodeId = NodeId(u32::MAX);
-/// Release 0.4.0 would still know so many boots after some starts of its own.
-const RECENT_BOOTS: usize = LINEAGE_MAX / 2;
 /// A replica's states, stored as 1, 2 and so on.
 const REPLICA_STATES: [ReplicaState; 4] = [Complete, Rebuilding, Copying, Clearing];
-/// An outdated replica is stored as one that is being cleared, followed by this. Earlier releases ignore the mark, and
-/// so delete the records too.
+/// An outdated replica is stored as one that is being cleared, followed by this. Release 0.5.0 ignores the mark, and
+/// so deletes the records too.
 const OUTDATED_MARK: &[u8] = &[1];
 
 /// An encoded fact.
@@ -58,12 +55,11 @@ const OUTDATED_MARK: &[u8] = &[1];
 /// ```
 ///
 /// - The kinds `a` and `l` are taken by apply markers and Raft logs.
-/// - The slots from `LINEAGE_MAX` on are only for release 0.4.0: see [`Facts::repeated_boots`].
+/// - Older data may repeat some boots in the slots from `LINEAGE_MAX` on. Those are ignored.
 /// - [`CleanMarker`] lets the next boot go on numbering writes where this one stopped.
 /// - [`PeerMemory`] has the numbers and nonces of the peer's boots that this node has heard of.
 /// - A hole is the only range that a rebuilding replica lacks:
 ///   `| boot u64 LE | length of start u32 LE | start | end, if any |`.
-///   Release 0.4.0 ignores it, and rebuilds the whole partition.
 /// - A partition's head is the record that says when `FLUSHDB` last cleared the partition.
 /// - [`Generation`] says how far tombstone GC has come in the partition.
 /// - The scrub's end is `u64::MAX` until a pass has been completed.
@@ -253,25 +249,7 @@ impl Facts {
         let rest = old_release_nonce.to_le_bytes();
         let boot = StoredFact::new(b'n', &slot.to_be_bytes(), &[incarnation, nonce], &rest);
         let no_marker = StoredFact::removed(b'm', &[]);
-        let mut facts = vec![stored(&Meta::Incarnation(incarnation)), boot, no_marker];
-        facts.extend(self.repeated_boots(old_release_nonce));
-        facts
-    }
-
-    /// Release 0.4.0 knows only the last `LINEAGE_MAX - 1` boots. If a node went back to it after a crash loop, its
-    /// peers would take the disk for a restored one. So the older boots that they may remember are stored again, as if
-    /// they were recent. The core keeps the list of those boots as a peer that has no nonce.
-    fn repeated_boots(&self, old_release_nonce: u64) -> Vec<StoredFact> {
-        let state = &self.state;
-        let own = state.peers.iter().find(|(_, memory)| memory.nonce == 0);
-        let announced = own.map(|(_, memory)| memory.heard).unwrap_or_default();
-        let recent = &state.lineage[state.lineage.len().saturating_sub(RECENT_BOOTS)..];
-        let oldest_recent = state.incarnation.saturating_sub(RECENT_BOOTS as u64 - 1);
-        (LINEAGE_MAX as u32..)
-            .zip(announced.into_iter().chain([old_release_nonce]))
-            .filter(|(_, nonce)| *nonce != 0 && !recent.contains(nonce))
-            .map(|(slot, nonce)| StoredFact::new(b'n', &slot.to_be_bytes(), &[oldest_recent, nonce], &[]))
-            .collect()
+        vec![stored(&Meta::Incarnation(incarnation)), boot, no_marker]
     }
 
     /// Decodes a fact and adds it. `None` if it is damaged.
@@ -392,53 +370,38 @@ mod tests {
             facts.state.lineage
         }
 
-        /// Release 0.4.0 sorts the boots of all slots, and keeps the last `LINEAGE_MAX - 1`. Returns those.
-        fn boot_previous_release(&mut self) -> Vec<u64> {
-            let boots = self.facts.iter().filter(|(name, _)| name[FACTS.len()] == b'n');
-            let boots = boots.map(|(_, value)| opened(value).unwrap().0).sorted();
-            let earlier = Vec::from_iter(boots.map(|words| words[1]).tail(LINEAGE_MAX - 1));
+        /// A boot of a release before 0.5.0, whose fact ends with its nonce.
+        fn boot_old_release(&mut self) {
             self.boots += 1;
             let slot = (self.boots % LINEAGE_MAX as u64) as u32;
             let boot = StoredFact::new(b'n', &slot.to_be_bytes(), &[self.boots, nonce_of(self.boots)], &[]);
             self.store([stored(&Meta::Incarnation(self.boots)), boot]);
-            earlier
         }
     }
 
     #[test]
     fn a_crash_loop_from_the_first_start_after_an_upgrade_keeps_the_boot_that_peers_remember() {
         let mut disk = Disk::default();
-        for _ in 0..2 {
-            disk.boot_previous_release();
-            let remembered = nonce_of(disk.boots);
-            for _ in 0..3 * LINEAGE_MAX {
-                let lineage = disk.boot();
-                assert!(lineage.contains(&remembered), "boot {}", disk.boots);
-                assert!(lineage.len() <= LINEAGE_MAX && lineage.ends_with(&[nonce_of(disk.boots)]));
-                assert!(disk.clone().boot_previous_release().contains(&remembered));
-            }
+        disk.boot_old_release();
+        let remembered = nonce_of(disk.boots);
+        for _ in 0..3 * LINEAGE_MAX {
+            let lineage = disk.boot();
+            assert!(lineage.contains(&remembered), "boot {}", disk.boots);
+            assert!(lineage.len() <= LINEAGE_MAX && lineage.ends_with(&[nonce_of(disk.boots)]));
         }
     }
 
     #[test]
-    fn after_a_crash_loop_twenty_starts_of_the_previous_release_find_the_announced_boots() {
+    fn the_lineage_has_the_last_boots_and_none_that_older_data_repeat() {
         let mut disk = Disk::default();
-        let own = PeerMemory {
-            heard: [(); 4].map(|()| *disk.boot().last().unwrap()),
-            ..PeerMemory::default()
-        };
-        disk.store([stored(&Meta::Peer(NodeId(1), own))]);
+        let slot = (LINEAGE_MAX as u32).to_be_bytes();
+        disk.store([StoredFact::new(b'n', &slot, &[1, 77], &[])]);
         for _ in 0..3 * LINEAGE_MAX {
             let lineage = disk.boot();
             assert_eq!(
                 lineage,
                 Vec::from_iter((1..=disk.boots).map(nonce_of).tail(LINEAGE_MAX))
             );
-            let mut gone_back = disk.clone();
-            for _ in 0..20 {
-                let known = gone_back.boot_previous_release();
-                assert!(own.heard.iter().all(|it| known.contains(it)), "boot {}", disk.boots);
-            }
         }
     }
 

@@ -23,6 +23,9 @@ pub struct StoreOptions {
     pub sync_interval: Duration,
     /// Below this much free space the store reports itself full.
     pub free_space_bytes_min: u64,
+    /// Only for tests of old data: the store writes format 8, with long values in blob files, and converts nothing.
+    #[doc(hidden)]
+    pub writes_format_8: bool,
 }
 
 /// An injected fault of the write-ahead log's syncs.
@@ -58,9 +61,9 @@ pub struct Budget {
     /// the store is full.
     pub record_cache: u64,
     /// For cached blocks of tables.
-    pub block_cache: u64,
+    pub(crate) block_cache: u64,
     /// For one memtable. The writer stalls before a fifth would exist.
-    pub names: usize,
+    pub(crate) names: usize,
 }
 
 impl Budget {

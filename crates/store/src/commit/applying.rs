@@ -52,12 +52,12 @@ impl RecentEntries {
         self.entries.remove(&(group, index));
     }
 
-    /// Adds to the batch what applies the entries: markers if `may_mark` and where they can be used, else records.
-    pub(crate) fn apply(&mut self, apply: &Apply, may_mark: bool, batch: &mut WalBatch) {
+    /// Adds to the batch what applies the entries: markers where they can be used, else records.
+    pub(crate) fn apply(&mut self, apply: &Apply, batch: &mut WalBatch) {
         for (index, data) in &apply.entries {
             let recent = self.entries.remove(&(apply.group, *index));
             let is_usable = |recent: &Recent| recent.at.segment() == batch.at.segment() && recent.holds(data);
-            match recent.filter(|recent| may_mark && is_usable(recent)) {
+            match recent.filter(is_usable) {
                 Some(recent) => add_marker(batch, apply.bucket, recent.at, data),
                 None => add_records(batch, apply, data),
             }

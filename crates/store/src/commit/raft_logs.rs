@@ -17,7 +17,6 @@ use torc_core::raft::Entry;
 
 use crate::base::checksum::without_sum;
 use crate::commit::applying::RecentEntries;
-use crate::directory::MARKERS_FORMAT;
 use crate::disk::page_cache::Wait;
 use crate::shared::state::Shared;
 use crate::wal::format::{Extent, WalBatch};
@@ -129,8 +128,7 @@ impl RaftLogs {
 
     /// Commits the records of entries. They need no sync of their own.
     pub(crate) fn apply(&mut self, token: Token, apply: &Apply, shared: &Shared) {
-        let may_mark = apply.may_refer && shared.format.ask_for(MARKERS_FORMAT);
-        (shared.queue).push(token, false, |batch| self.recent.apply(apply, may_mark, batch));
+        (shared.queue).push(token, false, |batch| self.recent.apply(apply, batch));
     }
 
     fn commit(&mut self, token: Token, shared: &Shared, encode: impl FnOnce(&mut WalBatch) -> Vec<(Name, Extent)>) {

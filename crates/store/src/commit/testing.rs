@@ -10,7 +10,6 @@ use torc_core::model::storage::{StoreHealth, StoreReply};
 use crate::api::completions::Completions;
 use crate::base::testing::{SALT, directory};
 use crate::commit::writer::Writer;
-use crate::directory::{FORMAT, Format};
 use crate::shared::state::Shared;
 use crate::tables::trees::Tables;
 use crate::wal::recovery::recover;
@@ -30,12 +29,7 @@ pub(crate) fn new_log() -> (TempDir, Arc<Shared>, Writer) {
 pub(crate) fn new_log_in(dir: TempDir) -> (TempDir, Arc<Shared>, Writer) {
     let found = recover(&dir.path().join("log"), SALT).expect("new");
     let tables = Tables::open(&dir.path().join("tables"), 1 << 20).expect("new");
-    let shared = Arc::new(Shared::new(
-        Format::new(dir.path(), FORMAT),
-        found.log,
-        tables,
-        Arc::new(Nobody),
-    ));
+    let shared = Arc::new(Shared::new(found.log, tables, Arc::new(Nobody)));
     let writer = Writer::new(&shared, Duration::ZERO, usize::MAX, found.end);
     (dir, shared, writer.expect("writable"))
 }

@@ -14,7 +14,6 @@ use torc_core::model::storage::{StoreError, StoreReply};
 use crate::api::options::FsyncFault;
 use crate::base::lock::lock;
 use crate::commit::stalls;
-use crate::directory::VALUE_FILES_FORMAT;
 use crate::disk::errors::{is_absent, is_out_of_resources};
 use crate::disk::files::has_room;
 use crate::shared::state::Shared;
@@ -33,7 +32,6 @@ const SLOW_BATCH: Duration = Duration::from_millis(50);
 const MARK_AFTER: Duration = Duration::from_millis(100);
 /// The pause before a failed write is retried.
 const RETRY_PERIOD: Duration = Duration::from_millis(100);
-const FORMAT_RETRY_PERIOD: Duration = Duration::from_secs(60);
 /// The attempts at a write that fails for another reason than lack of space.
 const TRIES_MAX: u32 = 30;
 /// What a node may commit after its start without waiting for flushes. Each start adds a segment, and on a full disk
@@ -70,8 +68,6 @@ pub(crate) struct Writer {
     /// Whether failed writes are retried. False while the store is being opened, since a start must fail rather than
     /// wait for space.
     may_wait: bool,
-    /// When the writer last tried to raise the directory's format.
-    format_tried_at: Option<Instant>,
 }
 
 impl Writer {
@@ -99,7 +95,6 @@ impl Writer {
             unmarked_since: None,
             held_back: Vec::new(),
             may_wait: false,
-            format_tried_at: None,
         };
         writer.preallocate();
         Ok(writer)
@@ -172,24 +167,7 @@ impl Writer {
             let _ = self.try_to(Self::begin_segment);
         }
         self.preallocate();
-        self.raise_format();
         *lock(&self.shared.batch_since) = None;
-    }
-
-    /// Raises the directory's format if a later one is wanted. If that fails, the store goes on in the old one for now.
-    fn raise_format(&mut self) {
-        let format = &self.shared.format;
-        if format.is_due() && self.format_tried_at.is_none_or(|at| at.elapsed() > FORMAT_RETRY_PERIOD) {
-            self.format_tried_at = Some(Instant::now());
-            if let Err(error) = format.raise() {
-                tracing::warn!(%error, "the data directory keeps its format for now");
-            } else {
-                self.format_tried_at = None;
-            }
-            if format.number() >= VALUE_FILES_FORMAT {
-                self.shared.tables.use_value_files();
-            }
-        }
     }
 
     /// Runs `work` unless the store is out of service. If `work` fails, the store goes out of service.

@@ -141,7 +141,7 @@ impl Keeper {
     fn missing(&mut self, shared: &Shared) -> Vec<Missing> {
         let mut missing = shared.tables.missing();
         missing.extend(shared.log.missing());
-        missing.extend(self.directory.missing(&shared.format));
+        missing.extend(self.directory.missing());
         for folder in self.folders.iter_mut().rev() {
             match folder.path.metadata() {
                 Ok(found) if found.is_dir() => folder.permissions = found.permissions(),
@@ -162,7 +162,7 @@ impl Keeper {
             sync_parent(path)?;
         }
         // With its identity back first, a store that is half saved counts as damaged and never as new.
-        self.directory.save(&shared.format)?;
+        self.directory.save()?;
         shared.log.save().and(shared.tables.save())
     }
 }

@@ -9,7 +9,7 @@ use torc_core::model::causality::{Record, codec};
 use torc_core::model::storage::BootState;
 
 use crate::api::error::OpenError;
-use crate::directory::{VALUE_FILES_FORMAT, format_of, lock, next_aside, tables_dir};
+use crate::directory::{lock, next_aside, tables_dir};
 use crate::disk::files::sync_parent;
 use crate::disk::read_errors::{PERSISTENT_AFTER, PROBE_PERIOD};
 use crate::tables::trees::Tables;
@@ -39,9 +39,6 @@ pub fn salvage(dir: &Path, boot: &BootState) -> Result<Option<(PathBuf, usize)>,
         return Ok(None);
     }
     let new = Tables::open(&tables.join(UNFINISHED), CACHE_BYTES)?;
-    if format_of(dir) >= Some(VALUE_FILES_FORMAT) {
-        new.use_value_files();
-    }
     let replace = || -> io::Result<usize> {
         let unread = old.copy_readable(&new)?;
         // A partition's head record holds the time of its last FLUSHDB, and a node that joins later learns of the flush

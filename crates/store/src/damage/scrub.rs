@@ -285,6 +285,7 @@ mod tests {
     use super::*;
     use crate::commit::testing::{new_log, new_log_in};
     use crate::tables::repair::REPORTED_RECORDS_MAX;
+    use crate::tables::tests::with_blob_files;
 
     /// What the kernel has fetched from devices for this thread.
     fn fetched_bytes() -> Option<u64> {
@@ -333,7 +334,7 @@ mod tests {
     #[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
     fn a_pass_finds_the_bad_values_that_are_too_many_for_a_repair_to_report() -> io::Result<()> {
         let (_dir, shared, _writer) = new_log();
-        let tables = &shared.tables;
+        let (_tables_dir, tables) = &with_blob_files(&[]);
         let count = REPORTED_RECORDS_MAX as u64 + 50;
         let key = |hash| RecordKey::new(BucketId(2), hash, b"k", b"");
         let stored = Bytes::from(codec::encode(&Record::Lww(LwwRecord {

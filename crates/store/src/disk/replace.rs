@@ -84,7 +84,7 @@ pub fn unshare(path: &Path) -> io::Result<()> {
 }
 
 /// Frees a name of the store that another program's file has taken, by renaming that to `._NAME.foreign-1` and so on.
-/// Without the prefix, release 0.4.0 would take the file for a damaged table, and refuse to start.
+/// The prefix makes `lsm-tree` pass over the file.
 pub(crate) fn move_aside(path: &Path) -> io::Result<()> {
     if !path.is_file() {
         return Ok(());

@@ -141,7 +141,6 @@ mod tests {
     #[test]
     fn a_newer_version_in_the_log_condemns_no_value() {
         let (_dir, shared, mut writer) = new_log();
-        shared.tables.use_value_files();
         write(&shared.tables, 0..3, 1);
         writer.write_now(|batch| batch.remove(&name(1))).expect("written");
         condemn_all(&shared.tables);

@@ -49,7 +49,7 @@ impl Conversion {
             return Ok(());
         }
         self.due = begun + RETRY_MIN;
-        if !tables.uses_value_files() || tables.is_damaged() {
+        if tables.writes_blob_files() || tables.is_damaged() {
             return Ok(());
         }
         let files = tables.blob_files();

@@ -9,7 +9,6 @@ use crate::api::missing_files::{FilesState, MissingFiles};
 use crate::api::options::Faults;
 use crate::api::stats::StoreStats;
 use crate::base::lock::lock;
-use crate::directory::Format;
 use crate::disk::read_latency::ReadLatency;
 use crate::shared::readers::Readers;
 use crate::tables::read_ahead::ReadAhead;
@@ -20,7 +19,6 @@ use crate::wal::unflushed::Unflushed;
 
 /// Lock order: whoever holds `unflushed` may lock the queue, never the other way round, and must not wait for the disk.
 pub(crate) struct Shared {
-    pub format: Format,
     pub log: Log,
     pub queue: Queue,
     pub unflushed: Mutex<Unflushed>,
@@ -64,9 +62,8 @@ impl Shared {
         crate::base::lock::lock(&self.unflushed).find(name).is_some()
     }
 
-    pub(crate) fn new(format: Format, log: Log, tables: Tables, completions: Arc<dyn Completions>) -> Self {
+    pub(crate) fn new(log: Log, tables: Tables, completions: Arc<dyn Completions>) -> Self {
         Self {
-            format,
             log,
             queue: Queue::default(),
             unflushed: Mutex::default(),

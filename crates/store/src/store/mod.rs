@@ -29,7 +29,6 @@ use crate::commit::raft_logs::{FLUSHED, RaftLogs};
 use crate::commit::writer::Writer;
 use crate::damage::keeper::Keeper;
 use crate::damage::scrub::Scrubber;
-use crate::directory::FORMAT;
 use crate::disk::page_cache::Wait;
 use crate::memory::buckets::MemoryRecords;
 use crate::memory::record_cache::RecordCache;
@@ -264,11 +263,6 @@ impl Store {
     pub fn set_has_clients(&self, has_clients: bool) {
         let is_space_short = self.shared.is_space_short.load(Relaxed);
         self.shared.tables.allow_rests(has_clients && !is_space_short);
-    }
-
-    /// Lets the directory rise to [`FORMAT`] with the next commit. No earlier release can open it from then on.
-    pub fn allow_newest_format(&self) {
-        self.shared.format.ask_for(FORMAT);
     }
 
     /// The injected faults, which the caller may change.

@@ -20,7 +20,7 @@ use crate::commit::writer::Writer;
 use crate::damage::keeper::{Keeper, keep};
 use crate::damage::prober::probe;
 use crate::damage::salvage;
-use crate::directory::{Directory, VALUE_FILES_FORMAT, log_dir, spend_reserve, tables_dir};
+use crate::directory::{Directory, log_dir, spend_reserve, tables_dir};
 use crate::disk::errors::is_full;
 use crate::maintenance::health::watch;
 use crate::maintenance::{cleaner, compaction, flush};
@@ -38,7 +38,8 @@ use crate::wal::unflushed::IndexedSegment;
 const LOADERS: usize = 16;
 
 impl Store {
-    /// Opens the store in `options.dir`, creating it if there is none.
+    /// Opens the store in `options.dir`, creating it if there is none. A directory of an older format has
+    /// [`crate::FORMAT`] afterwards, durably.
     ///
     /// # Errors
     /// [`OpenError`] says what is in the way and what to do.
@@ -62,17 +63,14 @@ impl Store {
         if !directory.is_new && (found.segments.is_empty() || !has_tables) {
             return Err(OpenError::damaged(dir, "the log or the list of tables is missing"));
         }
-        let format = directory.format().map_err(OpenError::io(dir))?;
-        let has_value_files = format.number() >= VALUE_FILES_FORMAT && !directory.is_new;
         let values_dir = Tables::values_dir(&tables_dir);
-        if has_value_files && !ValueFolder::exists(&values_dir).map_err(OpenError::io(&values_dir))? {
+        if directory.needs_value_files() && !ValueFolder::exists(&values_dir).map_err(OpenError::io(&values_dir))? {
             return Err(OpenError::damaged(values_dir, "all value files are missing"));
         }
-        let tables = Tables::open(&tables_dir, budget.block_cache)?;
-        if has_value_files {
-            tables.use_value_files();
-        }
-        let shared = Arc::new(Shared::new(format, found.log, tables, completions));
+        let tables = Tables::open_as(&tables_dir, budget.block_cache, options.writes_format_8)?;
+        // The tables have made the folder of value files durable, and nothing has been written in the new format yet.
+        directory.raise_format().map_err(OpenError::io(dir))?;
+        let shared = Arc::new(Shared::new(found.log, tables, completions));
         let (flusher, full_segments) = channel();
         let mut raft_logs = RaftLogs::new(found.raft_items);
         lock(&shared.unflushed).flusher = Some(flusher);

@@ -1,5 +1,5 @@
 //! The files of the tables: their list, and their size on disk. The node's metadata (*facts*) has tables of its own,
-//! and long values are *separated* from their tables into blob files.
+//! and older data may have long values *separated* from their tables into blob files.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;

@@ -1,7 +1,8 @@
 //! The LSM tree's sorted tables: WAL segments are flushed into them, and they are merged. This is the only module that
 //! knows the crate `lsm-tree`. The node's metadata has its own tree, because a damaged table of records may be
-//! discarded. Long values are *separated*: the tables only point to them. They lie in [value files](crate::values) from
-//! format 9 on. Those of earlier formats, and those of the metadata, lie in the *blob files* of `lsm-tree`.
+//! discarded. Long values of records are *separated*: the tables only point to them. They lie in
+//! [value files](crate::values). Older data may have long values in the *blob files* of `lsm-tree`, to which no flush
+//! adds. Those of records are converted, and those of the metadata go when their values are replaced or removed.
 
 mod blob_files;
 mod blob_links;

@@ -1,4 +1,4 @@
-//! What a flush does with long values in format 9: it writes them to value files, and gives the tables pointers. It
+//! What a flush does with long values of records: it writes them to value files, and gives the tables pointers. It
 //! also estimates the garbage that it makes in older value files, from a sample of its *names* (storage keys).
 
 use std::io;
@@ -36,7 +36,7 @@ pub(super) struct Separation<'a> {
 impl<'a> Separation<'a> {
     /// `None` unless the tree uses value files. Only one may exist at a time.
     pub(super) fn begin(tree: &'a Tree) -> Option<Self> {
-        let folder = tree.values.as_deref().filter(|folder| folder.is_used.load(Relaxed))?;
+        let folder = tree.values.as_deref().filter(|_| !tree.writes_blob_files)?;
         Some(Self {
             folder,
             open: None,

@@ -1,7 +1,7 @@
 //! Keeps merges (compactions) within the free disk space. Here `space` is what merges may fill, in bytes.
 //!
-//! Long values are *separated* from the tables into blob files. A merge frees the garbage in such a file by *moving*
-//! its live values to a new one, which takes space too.
+//! Older data may have long values *separated* from the tables into blob files. A merge frees the garbage in such a
+//! file by *moving* its live values to a new one, which takes space too.
 
 use std::io;
 use std::sync::Arc;

@@ -1,5 +1,5 @@
 //! One `lsm-tree` tree: its configuration, and its recovery from errors. A *name* is a storage key, a *merge* is a
-//! compaction, and *blob files* (blobs) hold long values outside the tables.
+//! compaction, and *blob files* (blobs) hold the long values of older data outside the tables.
 //!
 //! After an error the manifest on disk is in an unknown state: it may have been switched already, and the next change
 //! would overwrite it. So the tree is reopened before anything else is written, which also removes half-written files.
@@ -112,8 +112,10 @@ pub(super) struct Tree {
     pub estimate: Mutex<GarbageEstimate>,
     /// Which blob files each table points to.
     pub links: Arc<BlobLinks>,
-    /// The tree of facts has no value files.
+    /// The tree of facts has no value files: its long values stay in its tables.
     pub values: Option<Arc<ValueFolder>>,
+    /// Flushes put long values into blob files, as in format 8. Only tests ask for that.
+    pub writes_blob_files: bool,
     errors: Arc<ReadErrors>,
 }
 
@@ -125,6 +127,7 @@ impl Tree {
         open_files_max: usize,
         filter_bytes_max: u64,
         values: Option<Arc<ValueFolder>>,
+        writes_blob_files: bool,
         errors: &Arc<ReadErrors>,
     ) -> io::Result<Self> {
         let manifest_number = exists(dir)?.then(|| manifest::verify_and_sync(dir)).transpose()?;
@@ -145,7 +148,8 @@ impl Tree {
         let links = Arc::new(BlobLinks::new(&control, errors));
         let filter = Arc::new(SyncingFilter::new(&control, &std::path::absolute(dir)?, &held, &links));
         let open = move |parts, block_bytes| {
-            let config = config(&path, &counter, open_files_max, parts).use_cache(Arc::clone(&cache));
+            let config = config(&path, &counter, open_files_max).use_cache(Arc::clone(&cache));
+            let config = config.with_kv_separation(Some(blob_options(writes_blob_files, parts)));
             let config = config.data_block_size_policy(BlockSizePolicy::all(block_bytes));
             guard(|| config.with_compaction_filter_factory(Some(filter.clone())).open())
         };
@@ -185,6 +189,7 @@ impl Tree {
             estimate: Mutex::default(),
             links,
             values,
+            writes_blob_files,
             errors: Arc::clone(errors),
         })
     }
@@ -453,12 +458,17 @@ pub(super) fn exists(dir: &Path) -> io::Result<bool> {
     dir.join(CURRENT).try_exists()
 }
 
-fn config(dir: &Path, numbers: &SequenceNumberCounter, open_files_max: usize, parts: u64) -> Config {
-    let separation = KvSeparationOptions::default()
-        .separation_threshold(LONG_BYTES as u32)
+/// A manifest records that its tree may have blob files, and `lsm-tree` refuses to open it without these options. The
+/// threshold is not recorded, so one that no value reaches keeps flushes from writing any.
+fn blob_options(writes_blob_files: bool, parts: u64) -> KvSeparationOptions {
+    KvSeparationOptions::default()
+        .separation_threshold(if writes_blob_files { LONG_BYTES as u32 } else { u32::MAX })
         .compression(CompressionType::Lz4)
         // A file is worth rewriting once a quarter of it is garbage. The oldest ones come first.
-        .age_cutoff(1.0 / parts as f32);
+        .age_cutoff(1.0 / parts as f32)
+}
+
+fn config(dir: &Path, numbers: &SequenceNumberCounter, open_files_max: usize) -> Config {
     let first = FilterPolicyEntry::Bloom(BloomConstructionPolicy::FalsePositiveRate(0.0001));
     let others = FilterPolicyEntry::Bloom(BloomConstructionPolicy::BitsPerKey(10.0));
     Config::new(dir, numbers.clone(), SequenceNumberCounter::default())
@@ -473,5 +483,4 @@ fn config(dir: &Path, numbers: &SequenceNumberCounter, open_files_max: usize, pa
         // cache.
         .filter_block_partitioning_policy(PartitioningPolicy::new([false, true]))
         .filter_policy(FilterPolicy::new([first, others]))
-        .with_kv_separation(Some(separation))
 }

@@ -92,6 +92,11 @@ impl Tables {
     /// Opens or creates the tables in `dir`. `block_cache_bytes` of what is read stays in memory, and up to
     /// [`Self::filter_bytes_max`] of filters.
     pub(crate) fn open(dir: &Path, block_cache_bytes: u64) -> Result<Self, OpenError> {
+        Self::open_as(dir, block_cache_bytes, false)
+    }
+
+    /// As [`Self::open`]. Tests of old data ask for `writes_blob_files`.
+    pub(crate) fn open_as(dir: &Path, block_cache_bytes: u64, writes_blob_files: bool) -> Result<Self, OpenError> {
         // A block has a little over 4 KiB, for which the allocator takes 5.
         let cache = Arc::new(Cache::with_capacity_bytes(block_cache_bytes / 5 * 4));
         let read_errors = Arc::default();
@@ -107,6 +112,7 @@ impl Tables {
                 open_files_max,
                 filter_bytes_max,
                 values,
+                writes_blob_files,
                 &read_errors,
             )
             .map_err(|error| to_open_error(error, &dir))
@@ -137,13 +143,8 @@ impl Tables {
         dir.join("records").join(VALUES)
     }
 
-    /// Makes flushes write value files. The directory must have format 9.
-    pub(crate) fn use_value_files(&self) {
-        self.values.is_used.store(true, Relaxed);
-    }
-
-    pub(crate) fn uses_value_files(&self) -> bool {
-        self.values.is_used.load(Relaxed)
+    pub(crate) fn writes_blob_files(&self) -> bool {
+        self.records.writes_blob_files
     }
 
     /// True if tables were made in `dir`, completely.

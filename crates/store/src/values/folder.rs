@@ -33,8 +33,6 @@ pub(crate) struct ValueFolder {
     pub common: Arc<Common>,
     /// Tests make it smaller.
     pub file_bytes: AtomicU64,
-    /// The directory has format 9, so flushes write value files.
-    pub is_used: AtomicBool,
     files: Mutex<ValueSet>,
     /// The files that were replaced, and wait for their last readers.
     retired: Mutex<Vec<Arc<ValueFile>>>,
@@ -112,7 +110,6 @@ impl ValueFolder {
             .map(|name| ValueFile::new(name, 0, &common));
         let folder = Self {
             file_bytes: AtomicU64::new(FILE_BYTES),
-            is_used: AtomicBool::new(false),
             settled_end: AtomicU64::new(files.end()),
             files: Mutex::new(files),
             retired: Mutex::new(retired.collect()),

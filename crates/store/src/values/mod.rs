@@ -1,4 +1,4 @@
-//! Value files: where long values lie from format 9 on. The tables hold only a [`mod@pointer`] to each. A pointer has
+//! Value files: where the long values of records lie. The tables hold only a [`mod@pointer`] to each. A pointer has
 //! the value's *number*, which rises with each value and is never reused. A file holds a range of numbers, and can be
 //! rewritten without its dead values. So space comes back, and damage is mended, without a change of any table.
 

@@ -46,6 +46,66 @@ pub(crate) fn recover(dir: &Path, salt: Salt) -> Result<Recovered, OpenError> {
     // first, a loss of power would leave a gap.
     directory.sync_all().map_err(OpenError::io(dir))?;
     remove_spares(dir).map_err(OpenError::io(dir))?;
+    let LogContents {
+        segments,
+        raft_items,
+        end,
+    } = read_segments(dir, salt, settle, open)?;
+    // The last segment gets an end mark, also if a file that was never begun follows it.
+    let last_path = Segment::path(dir, end.segment());
+    if let Some(last) = segments.last()
+        && is_shared(&last_path)
+    {
+        last.segment.own(&last_path).map_err(OpenError::io(&last_path))?;
+    }
+    let spare = if has_room(&directory, ROOM_BYTES_MIN) {
+        None
+    } else {
+        reserve::piece(dir)
+    };
+    let log = Log {
+        dir: dir.to_owned(),
+        salt,
+        directory: Mutex::new(Arc::new(directory)),
+        segments: Mutex::new(segments.iter().map(|indexed| Arc::clone(&indexed.segment)).collect()),
+        spares: Mutex::new(Vec::from_iter(spare)),
+        releasing: Mutex::default(),
+    };
+    Ok(Recovered {
+        log,
+        segments,
+        raft_items,
+        end,
+    })
+}
+
+/// The Raft items that [`recover`] would find. Nothing is changed, and their segments are open only for reading.
+pub(crate) fn read_raft_items(dir: &Path, salt: Salt) -> Result<RaftItems, OpenError> {
+    let missing = || OpenError::damaged(dir, "the log is missing");
+    if !dir.try_exists().map_err(OpenError::io(dir))? {
+        return Err(missing());
+    }
+    let found = read_segments(dir, salt, |path, _| File::open(path), |path| File::open(path))?;
+    (!found.segments.is_empty())
+        .then_some(found.raft_items)
+        .ok_or_else(missing)
+}
+
+/// What the segments of a log hold. The fields are those of [`Recovered`].
+struct LogContents {
+    segments: Vec<IndexedSegment>,
+    raft_items: RaftItems,
+    end: Position,
+}
+
+/// Reads and verifies all segments, and writes nothing itself. `open_newest` is given the valid bytes of its segment,
+/// which a torn tail may follow in the file.
+fn read_segments(
+    dir: &Path,
+    salt: Salt,
+    open_newest: impl Fn(&Path, &[u8]) -> io::Result<File>,
+    open_older: impl Fn(&Path) -> io::Result<File>,
+) -> Result<LogContents, OpenError> {
     let numbers = numbers_in(dir, salt).map_err(OpenError::io(dir))?;
     let mut segments = Vec::<IndexedSegment>::new();
     let mut raft_items = RaftItems::new();
@@ -83,8 +143,8 @@ pub(crate) fn recover(dir: &Path, salt: Salt) -> Result<Recovered, OpenError> {
             return Err(damaged(number, end.offset(), "the segment after it is missing"));
         }
         let file = match is_newest {
-            true => settle(&path, &bytes[..end.offset() as usize]),
-            false => open(&path),
+            true => open_newest(&path, &bytes[..end.offset() as usize]),
+            false => open_older(&path),
         };
         let file = file.map_err(OpenError::io(&path))?;
         let segment = Arc::new(Segment::new(number, file));
@@ -93,28 +153,7 @@ pub(crate) fn recover(dir: &Path, salt: Salt) -> Result<Recovered, OpenError> {
         record_durable(&mut raft_items, found.raft_items, &segment);
         segments.push(IndexedSegment { segment, memtable });
     }
-    // The last segment gets an end mark, also if a file that was never begun follows it.
-    let last_path = Segment::path(dir, end.segment());
-    if let Some(last) = segments.last()
-        && is_shared(&last_path)
-    {
-        last.segment.own(&last_path).map_err(OpenError::io(&last_path))?;
-    }
-    let spare = if has_room(&directory, ROOM_BYTES_MIN) {
-        None
-    } else {
-        reserve::piece(dir)
-    };
-    let log = Log {
-        dir: dir.to_owned(),
-        salt,
-        directory: Mutex::new(Arc::new(directory)),
-        segments: Mutex::new(segments.iter().map(|indexed| Arc::clone(&indexed.segment)).collect()),
-        spares: Mutex::new(Vec::from_iter(spare)),
-        releasing: Mutex::default(),
-    };
-    Ok(Recovered {
-        log,
+    Ok(LogContents {
         segments,
         raft_items,
         end,

@@ -11,7 +11,6 @@ use torc_core::consistent::records;
 use torc_core::model::causality::Record;
 use torc_core::model::storage::{Apply, LogChange, Range, StoreError, StoreOp};
 use torc_core::raft::{Content, Entry};
-use torc_store::format_of;
 
 use crate::harness::{BUCKET, Dir, Tested, scan};
 
@@ -53,27 +52,24 @@ pub fn log(index: u64, data: &Bytes) -> StoreOp {
     }))
 }
 
-pub fn apply(entries: &[(u64, Bytes)], may_refer: bool) -> StoreOp {
+pub fn apply(entries: &[(u64, Bytes)]) -> StoreOp {
     StoreOp::Apply(Apply {
         group: GROUP,
         bucket: BUCKET,
         entries: entries.into(),
         records: entries.iter().flat_map(|(_, data)| records::changes_in(data)).count() as u64,
-        may_refer,
+        may_refer: true,
     })
 }
 
 fn log_and_apply(tested: &mut Tested, index: u64, data: Bytes) {
-    tested.run([log(index, &data), apply(&[(index, data)], true)]);
+    tested.run([log(index, &data), apply(&[(index, data)])]);
 }
 
-/// A store of format 8, whose log has one entry that writes nothing.
-fn raised(dir: &Dir) -> Tested {
+/// A store whose log has one entry that writes nothing.
+fn begun(dir: &Dir) -> Tested {
     let mut tested = dir.open();
     log_and_apply(&mut tested, 1, data(&[]));
-    tested.until(|_| format_of(&dir.options.dir) == Some(8));
-    // The writer takes this commit only when it has finished raising the format.
-    tested.run([apply(&[], true)]);
     tested
 }
 
@@ -130,7 +126,7 @@ fn changes(index: u64, count: u64, among: u64, model: &mut Model) -> Bytes {
 #[test]
 fn a_value_is_logged_once_and_is_there_after_a_crash_and_after_a_flush() {
     let dir = Dir::new();
-    let mut tested = raised(&dir);
+    let mut tested = begun(&dir);
     log_and_apply(
         &mut tested,
         2,
@@ -146,40 +142,10 @@ fn a_value_is_logged_once_and_is_there_after_a_crash_and_after_a_flush() {
     assert_eq!(contents(&mut tested.end().open()), model);
 }
 
-/// An older release would take a marker for metadata that it does not know, and miss the records.
-#[test]
-fn a_directory_keeps_format_7_and_has_no_marker_while_its_node_may_go_back() {
-    let dir = Dir::new();
-    let mut tested = dir.open();
-    for index in 1..4 {
-        let data = data(&[(index, Some(b"twice"))]);
-        tested.run([log(index, &data), apply(&[(index, data)], false)]);
-    }
-    assert_eq!(contents(&mut tested).len(), 3);
-    tested.stop();
-    assert_eq!(
-        (format_of(&dir.options.dir), places_of(&dir, b"twice").len()),
-        (Some(7), 6)
-    );
-}
-
-#[test]
-fn no_marker_is_written_while_the_format_cannot_be_raised() {
-    let dir = Dir::new();
-    let mut tested = dir.open();
-    std::fs::create_dir(dir.join("identity.raised")).expect("writable");
-    (1..4).for_each(|index| log_and_apply(&mut tested, index, data(&[(index, Some(b"twice"))])));
-    assert_eq!(contents(&mut tested).len(), 3);
-    assert_eq!(
-        (format_of(&dir.options.dir), places_of(&dir, b"twice").len()),
-        (Some(7), 6)
-    );
-}
-
 #[test]
 fn an_entry_that_was_replaced_or_never_applied_writes_nothing() {
     let dir = Dir::new();
-    let mut tested = raised(&dir);
+    let mut tested = begun(&dir);
     tested.run([log(2, &data(&[(1, Some(b"replaced"))]))]);
     log_and_apply(&mut tested, 2, data(&[(2, Some(b"committed"))]));
     tested.run([log(3, &data(&[(3, Some(b"uncommitted"))]))]);
@@ -192,16 +158,16 @@ fn an_entry_that_was_replaced_or_never_applied_writes_nothing() {
 #[test]
 fn what_is_applied_counts_even_if_the_log_has_other_data_at_that_index() {
     let dir = Dir::new();
-    let mut tested = raised(&dir);
+    let mut tested = begun(&dir);
     let logged = data(&[(1, Some(b"old"))]);
     let applied = data(&[(1, Some(b"new"))]);
-    tested.run([log(2, &logged), apply(&[(2, applied)], true)]);
+    tested.run([log(2, &logged), apply(&[(2, applied)])]);
     assert_eq!(contents(&mut tested.end().open()), Model::from([(1, "new".into())]));
 }
 
 #[test]
 fn a_cached_record_is_not_shown_after_an_entry_has_changed_it() {
-    let mut tested = raised(&Dir::new());
+    let mut tested = begun(&Dir::new());
     for (index, value) in [(2, Some(&b"first"[..])), (3, Some(b"second")), (4, None)] {
         log_and_apply(&mut tested, index, data(&[(1, value)]));
         let found = get(&mut tested, 1).expect("readable");
@@ -212,14 +178,14 @@ fn a_cached_record_is_not_shown_after_an_entry_has_changed_it() {
 #[test]
 #[ignore = "takes seconds: cargo xtask ci tests"]
 fn wherever_a_crash_cuts_the_log_the_records_are_those_of_some_applied_entry() {
-    let mut tested = raised(&Dir::new());
+    let mut tested = begun(&Dir::new());
     let mut states = vec![Model::new()];
     let mut waiting = Vec::new();
     for index in 2..20 {
         let mut model = states[states.len() - 1].clone();
         // Each entry is applied after the next one is logged.
         let data = changes(index, 4, 9, &mut model);
-        tested.run([log(index, &data), apply(&waiting, true)]);
+        tested.run([log(index, &data), apply(&waiting)]);
         waiting = vec![(index, data)];
         states.push(model);
     }
@@ -242,7 +208,7 @@ fn wherever_a_crash_cuts_the_log_the_records_are_those_of_some_applied_entry() {
 #[ignore = "takes seconds: cargo xtask ci tests"]
 fn entries_of_earlier_segments_are_applied_too_and_their_segments_go() {
     let dir = Dir::in_memory();
-    let mut tested = raised(&dir);
+    let mut tested = begun(&dir);
     let mut model = Model::new();
     let mut waiting = Vec::new();
     for index in 2..400 {
@@ -251,13 +217,13 @@ fn entries_of_earlier_segments_are_applied_too_and_their_segments_go() {
         waiting.push((index, data));
         if index % 3 == 0 {
             let later = waiting.split_off(waiting.len() - 1);
-            tested.run([apply(&std::mem::replace(&mut waiting, later), true)]);
+            tested.run([apply(&std::mem::replace(&mut waiting, later))]);
         }
         if index == 200 {
             tested = tested.end().open();
         }
     }
-    tested.run([apply(&waiting, true)]);
+    tested.run([apply(&waiting)]);
     assert_eq!(contents(&mut tested), model);
     assert!(dir.segments().pop() > Some(dir.join("store/log/00000005.log")));
     tested.until(|_| dir.segments().len() <= 2);
@@ -267,7 +233,7 @@ fn entries_of_earlier_segments_are_applied_too_and_their_segments_go() {
 #[test]
 fn a_value_that_is_damaged_within_its_entry_reads_as_damaged_also_after_its_flush() {
     let dir = Dir::new();
-    let mut tested = raised(&dir);
+    let mut tested = begun(&dir);
     log_and_apply(&mut tested, 2, data(&[(1, Some(b"struck")), (2, Some(b"spared"))]));
     let file = std::fs::File::options().write(true).open(&dir.segments()[0]);
     let at = places_of(&dir, b"struck")[0] as u64;

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, channel};
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use bytes::Bytes;
 use tempfile::TempDir;
@@ -27,6 +27,9 @@ pub const TIMEOUT: Duration = Duration::from_secs(60);
 pub const BUCKET: BucketId = BucketId(2);
 /// The only bucket that is not on disk.
 pub const IN_MEMORY: BucketId = BucketId(4);
+/// The folders of the records' long values: in format 9, and in format 8.
+pub const VALUE_FILES: &str = "store/tables/records/long-values";
+pub const BLOB_FILES: &str = "store/tables/records/blobs";
 pub const MARKER: CleanMarker = CleanMarker {
     actor_epoch: ActorEpoch(77),
     key_epoch: 5,
@@ -62,8 +65,15 @@ impl Dir {
             memory_bytes_max: 8 << 20,
             sync_interval: Duration::from_millis(20),
             free_space_bytes_min: 1 << 20,
+            writes_format_8: false,
         };
         Self { options, _made }
+    }
+
+    /// Makes the store write format 8 if `text`, a path or a script, is about blob files.
+    pub fn fit_for(mut self, text: &str) -> Self {
+        self.options.writes_format_8 = text.contains(BLOB_FILES);
+        self
     }
 
     pub fn try_open(&self) -> Result<Tested, OpenError> {
@@ -102,7 +112,8 @@ impl Dir {
     /// A copy of the directory, as a kill would leave it now.
     pub fn copy(&self) -> Self {
         let try_copy = |_| {
-            let copy = Self::in_memory();
+            let mut copy = Self::in_memory();
+            copy.options.writes_format_8 = self.options.writes_format_8;
             let mut command = Command::new("cp");
             command.arg("-R").args([self.join("."), copy.join("")]);
             command.status().expect("starts").success().then_some(copy)
@@ -119,6 +130,20 @@ impl Dir {
     pub fn files(&self, folder: &str) -> Vec<PathBuf> {
         let entries = std::fs::read_dir(self.join(folder)).into_iter().flatten();
         itertools::sorted(entries.map(|entry| entry.expect("readable").path())).collect()
+    }
+
+    /// Every name in the directory, with the time of its last change and its bytes.
+    pub fn contents(&self) -> BTreeMap<PathBuf, (SystemTime, Vec<u8>)> {
+        let mut contents = BTreeMap::new();
+        let mut left = vec![self.options.dir.clone()];
+        while let Some(path) = left.pop() {
+            let entries = path.read_dir().into_iter().flatten();
+            left.extend(entries.map(|entry| entry.expect("readable").path()));
+            let modified_at = path.metadata().and_then(|found| found.modified()).expect("there");
+            let bytes = std::fs::read(&path).unwrap_or_default();
+            contents.insert(path, (modified_at, bytes));
+        }
+        contents
     }
 
     /// The segments of the log, the oldest first.

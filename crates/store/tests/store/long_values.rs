@@ -12,7 +12,7 @@ use torc_core::model::outline::ScanFronts;
 use torc_core::model::storage::{CachedRecords, PageSize, Range, ScanPage, StoreError, StoreOp, StoreReply};
 use torc_core::model::summary::{Detail, Summarize};
 
-use crate::harness::{BUCKET, Dir, Tested, all_of, commit, key, record, scan, write};
+use crate::harness::{BLOB_FILES, BUCKET, Dir, Tested, VALUE_FILES, all_of, commit, key, record, scan, write};
 
 fn noise(seed: u64) -> Vec<u8> {
     let mut random = Random::new(seed);
@@ -35,12 +35,12 @@ fn flushed(tested: Tested) -> Tested {
     tested.stop().flush().open()
 }
 
-fn upgraded(mut tested: Tested) -> Tested {
-    tested.store.allow_newest_format();
-    // The format rises with the next commit that reaches the log. This one deletes a record that is not there.
-    tested.run([commit([write(key(1_000_000), None)], Durability::Synced)]);
-    let dir = tested.dir.options.dir.clone();
-    tested.until(|store| torc_store::format_of(&dir) == Some(9) && store.stats().unconverted_bytes == 0);
+/// Opens a store of format 8 in the newest format, and waits for its conversion.
+fn upgraded(tested: Tested) -> Tested {
+    let mut dir = tested.stop();
+    dir.options.writes_format_8 = false;
+    let mut tested = dir.open();
+    tested.until(|store| store.stats().unconverted_bytes == 0);
     tested
 }
 
@@ -96,7 +96,7 @@ fn fronts_leave_out_the_names_without_the_infix_and_count_them_towards_the_page(
 #[test]
 #[ignore = "takes seconds: cargo xtask ci tests"]
 fn listings_are_alike_wherever_the_records_lie_and_need_no_value_file() {
-    let mut tested = Dir::in_memory().open();
+    let mut tested = Dir::in_memory().fit_for(BLOB_FILES).open();
     tested.run([commit(
         (0..20).map(|at| write(key(at), stamped(at))),
         Durability::Synced,
@@ -108,7 +108,7 @@ fn listings_are_alike_wherever_the_records_lie_and_need_no_value_file() {
     let mut tested = flushed(tested);
     assert!(listings(&mut tested) == in_log, "in blob files");
     let dir = upgraded(tested).stop();
-    for file in dir.files("store/tables/records/long-values") {
+    for file in dir.files(VALUE_FILES) {
         std::fs::write(&file, vec![0; file.metadata().expect("there").len() as usize]).expect("writable");
     }
     let mut tested = dir.open();
@@ -122,7 +122,7 @@ fn listings_are_alike_wherever_the_records_lie_and_need_no_value_file() {
 fn a_key_of_many_bytes_is_scanned_by_another_thread_wherever_it_lies() {
     let keys = [(1, 1_000_000), (20, 10_000), (100, 2_000), (5, 10_000)];
     let head = |hash: usize| RecordKey::new(BUCKET, hash as u64, b"k", b"");
-    let mut tested = Dir::in_memory().open();
+    let mut tested = Dir::in_memory().fit_for(BLOB_FILES).open();
     for (hash, (fields, bytes)) in keys.into_iter().enumerate() {
         let field = |at: u8| write(head(hash).with_sort_key(&[1, at]), record(&vec![at; bytes]));
         tested.run([commit((0..fields).map(field), Durability::Synced)]);
@@ -158,7 +158,7 @@ fn a_key_of_many_bytes_is_scanned_by_another_thread_wherever_it_lies() {
 #[test]
 #[ignore = "takes seconds: cargo xtask ci tests"]
 fn an_outline_is_read_in_place_of_a_long_record_and_is_never_cached_as_that() {
-    let mut tested = upgraded(Dir::in_memory().open());
+    let mut tested = Dir::in_memory().open();
     let plain = |value: &[u8]| Some(Record::plain(value.to_vec().into()).into());
     let head = RecordKey::new(BUCKET, 1, b"k", b"");
     let writes = [write(key(2), plain(&noise(1))), write(head.clone(), stamped(2))];
@@ -189,7 +189,7 @@ fn an_outline_is_read_in_place_of_a_long_record_and_is_never_cached_as_that() {
 #[test]
 #[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn the_space_of_overwritten_values_comes_back_under_writes() {
-    let mut tested = upgraded(Dir::in_memory().open());
+    let mut tested = Dir::in_memory().open();
     tested.fill(0..6_000, noise);
     tested = flushed(tested);
     tested.until(|store| store.stats().values_bytes > 0);

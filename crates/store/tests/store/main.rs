@@ -3,6 +3,7 @@
 mod applying;
 mod crash;
 mod foreign_files;
+mod formats;
 mod groups;
 mod harness;
 mod loads;

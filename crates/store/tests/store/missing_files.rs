@@ -8,14 +8,16 @@ use bytes::Bytes;
 use torc_core::model::storage::{DiskSpace, StoreError, StoreOp, StoreReply};
 use torc_store::FilesState;
 
-use crate::harness::{Dir, TIMEOUT, Tested, key, put, record};
+use crate::harness::{BLOB_FILES, Dir, TIMEOUT, Tested, VALUE_FILES, key, put, record};
 use crate::scrub::value;
 
-const SAVABLE: [&str; 13] = [
+const SAVABLE: [&str; 15] = [
     "rm store/log/*.log",
     "for log in store/log/*.log; do mv $log $log.1; touch $log; done",
     "mv store/log store/old",
     "rm store/tables/*/tables/*",
+    "mv store/tables/records/long-values .",
+    "rm store/tables/records/long-values/*",
     "mv store/tables/records/blobs .",
     "cd store/tables/records/blobs; tr a b < 0 > other; mv other 0",
     "truncate -s +5 store/tables/records/tables/*",
@@ -39,7 +41,12 @@ pub fn shell(dir: &Dir, script: &str) {
 
 /// A store with records in a table, a value file and the log. Its directory is `data`, within one of the test's own.
 pub fn filled() -> Tested {
-    let mut dir = Dir::in_memory();
+    filled_for(VALUE_FILES)
+}
+
+/// As [`filled`], in the format that a path or a script needs: see [`Dir::fit_for`].
+pub fn filled_for(text: &str) -> Tested {
+    let mut dir = Dir::in_memory().fit_for(text);
     dir.options.dir.push("data");
     let mut tested = dir.open();
     tested.fill(0..150, value);
@@ -106,7 +113,7 @@ fn a_start_deletes_what_an_interrupted_save_has_left() {
 fn what_is_still_open_is_put_back_while_the_store_serves() {
     for harm in SAVABLE {
         println!("{harm}");
-        let mut tested = filled();
+        let mut tested = filled_for(harm);
         shell(&tested.dir, harm);
         assert!(checked_state(&tested).is_some());
         await_state(&mut tested, &FilesState::Saved);
@@ -122,7 +129,7 @@ fn what_is_still_open_is_put_back_while_the_store_serves() {
 fn a_stop_right_after_the_harm_saves_the_files_too() {
     for harm in SAVABLE {
         println!("{harm}");
-        let tested = filled();
+        let tested = filled_for(harm);
         shell(&tested.dir, harm);
         holds_all(&mut tested.stop().open());
     }
@@ -212,9 +219,9 @@ fn a_truncated_log_takes_the_store_out_of_service_and_passes_for_no_torn_write()
 
 #[test]
 #[ignore = "needs Linux: cargo xtask ci tests"]
-fn a_truncated_table_or_value_file_is_repaired_as_a_corrupt_one() {
-    for folder in ["store/tables/records/tables", "store/tables/records/blobs"] {
-        let mut tested = filled();
+fn a_truncated_table_or_blob_file_is_repaired_as_a_corrupt_one() {
+    for folder in ["store/tables/records/tables", BLOB_FILES] {
+        let mut tested = filled_for(folder);
         let file = tested.dir.files(folder).remove(0);
         std::fs::write(&file, "").expect("writable");
         assert!(checked_state(&tested).is_some());

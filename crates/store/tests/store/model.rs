@@ -23,7 +23,7 @@ enum Step {
     Restart {
         is_clean: bool,
     },
-    /// Long values go into value files from now on, and the earlier ones are converted.
+    /// From the next restart on, a store of format 8 writes value files, and converts its blob files.
     Upgrade,
 }
 
@@ -91,8 +91,10 @@ proptest! {
 
     #[test]
     #[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
-    fn a_store_holds_what_a_map_would_hold(steps in vec(step(), 1..120)) {
-        let mut tested = Dir::in_memory().open();
+    fn a_store_holds_what_a_map_would_hold(steps in vec(step(), 1..120), is_old in any::<bool>()) {
+        let mut dir = Dir::in_memory();
+        dir.options.writes_format_8 = is_old;
+        let mut tested = dir.open();
         let mut model = BTreeMap::new();
         let mut commits = Vec::new();
         for step in steps.into_iter().chain([Step::Scan(7, 20_000, None)]) {
@@ -117,7 +119,7 @@ proptest! {
                         }
                     }
                 }
-                Step::Upgrade => tested.store.allow_newest_format(),
+                Step::Upgrade => tested.dir.options.writes_format_8 = false,
                 Step::Restart { is_clean } => {
                     tested = if is_clean { tested.stop() } else { tested.end() }.open();
                     model.retain(|key, _| key.bucket() != IN_MEMORY);

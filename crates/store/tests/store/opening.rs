@@ -2,8 +2,8 @@
 
 use torc_store::{OpenError, check, start_paths};
 
-use crate::harness::{Dir, damage, key, put, record};
-use crate::missing_files::{filled, holds_all, shell};
+use crate::harness::{BLOB_FILES, Dir, VALUE_FILES, damage, key, put, record};
+use crate::missing_files::{filled, filled_for, holds_all, shell};
 
 #[test]
 fn a_directory_of_another_process_cluster_or_node_is_refused_and_left_as_it_is() {
@@ -89,14 +89,17 @@ fn a_stray_unfinished_identity_has_no_data_deleted() {
     }
 }
 
-/// The next manifest would omit the value files, and they would be deleted once the folder is back.
+/// The store would take the long values for lost. The next manifest would omit the blob files, and they would be
+/// deleted once their folder is back.
 #[test]
 fn a_store_without_its_folder_of_values_is_refused() {
-    let dir = filled().stop();
-    shell(&dir, "mv store/tables/records/blobs kept");
-    dir.refuses("is damaged");
-    shell(&dir, "mv kept/* store/tables/records/blobs");
-    holds_all(&mut dir.open());
+    for folder in [VALUE_FILES, BLOB_FILES] {
+        let dir = filled_for(folder).stop();
+        shell(&dir, &format!("mv {folder} kept"));
+        dir.refuses("is damaged");
+        shell(&dir, &format!("mkdir -p {folder}; mv kept/* {folder}"));
+        holds_all(&mut dir.open());
+    }
 }
 
 #[test]
@@ -156,15 +159,13 @@ fn any_one_file_of_a_store_keeps_its_directory_from_passing_for_new() {
 
 #[test]
 fn the_paths_of_a_start_are_the_stores_own_and_no_copies_of_them() {
-    let dir = filled().stop();
+    let dir = filled_for(BLOB_FILES).stop();
     let paths = || Vec::from_iter(start_paths(&dir.options.dir).into_iter().map(|(path, _)| path));
     let own = paths();
-    for folder in ["store/tables/records/tables", "store/tables/records/blobs"] {
-        assert!(
-            own.iter().any(|path| path.parent() == Some(&dir.join(folder))),
-            "{folder}"
-        );
+    for folder in ["store/tables/records/tables", BLOB_FILES] {
+        assert!(own.contains(&dir.files(folder)[0]), "{folder}");
     }
+    assert!(own.contains(&dir.join(VALUE_FILES)));
     assert!(dir.segments().iter().all(|segment| own.contains(segment)));
     shell(
         &dir,

@@ -4,9 +4,9 @@ use std::fs::File;
 use std::io::{ErrorKind, Write};
 use std::process::Command;
 
-use torc_store::OpenError;
+use torc_store::{FORMAT, OpenError, format_of};
 
-use crate::harness::Dir;
+use crate::harness::{Dir, VALUE_FILES};
 use crate::missing_files::shell;
 use crate::scrub::value;
 
@@ -50,9 +50,13 @@ fn spends_the_reserve() {
     shell(&outer, "mkdir disk; mount -t tmpfs -o size=32m tmpfs disk");
     let mut dir = outer.clone();
     dir.options.dir.push("disk/data");
+    // The first start on the full disk must also raise the format.
+    dir.options.writes_format_8 = true;
     let mut tested = dir.open();
     tested.fill(0..150, value);
     tested.stop();
+    shell(&dir, &format!("rm -r {VALUE_FILES}"));
+    dir.options.writes_format_8 = false;
     assert_eq!(pieces(&dir), PIECES);
     let mut filler = File::create(outer.join("disk/filler")).expect("writable");
     let mut starts = 0;
@@ -62,6 +66,7 @@ fn spends_the_reserve() {
             Ok(mut tested) => tested.holds(0..150, value),
             Err(error) => break error,
         }
+        assert_eq!(format_of(&dir.options.dir), Some(FORMAT));
         starts += 1;
         assert!(starts <= 4 * PIECES, "the disk is not full");
     };

@@ -11,7 +11,7 @@ use torc_core::model::key::RecordKey;
 use torc_core::model::storage::{Scrubbed, StoreError, StoreOp, StoreReply};
 use torc_store::Store;
 
-use crate::harness::{BUCKET, Dir, TIMEOUT, Tested, all_of, damage, key, put, record, scan};
+use crate::harness::{BLOB_FILES, BUCKET, Dir, TIMEOUT, Tested, VALUE_FILES, all_of, damage, key, put, record, scan};
 
 const COUNT: u64 = 3_000;
 
@@ -24,7 +24,12 @@ pub fn value(number: u64) -> Vec<u8> {
 
 /// A directory whose records are in one table.
 fn filled() -> Dir {
-    let mut tested = Dir::new().open();
+    filled_for(VALUE_FILES)
+}
+
+/// As [`filled`], with its long values in this folder.
+fn filled_for(folder: &str) -> Dir {
+    let mut tested = Dir::new().fit_for(folder).open();
     tested.fill(0..COUNT, value);
     tested.stop().flush()
 }
@@ -71,17 +76,17 @@ pub fn scrub(tested: &mut Tested, bytes_max: u64) -> Result<Scrubbed, StoreError
     }
 }
 
-/// Filters, indexes and trailers count too: a bad filter makes records absent. So do the files of long values.
+/// Filters, indexes and trailers count too: a bad filter makes records absent. So do blob files.
 #[test]
 #[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_byte_flipped_anywhere_in_a_table_is_found_by_the_scrub_or_refused_at_once() {
     let dir = filled();
+    let old = filled_for(BLOB_FILES);
     let mut refused = 0;
     let mut with_ranges = 0;
     for step in 0..24 {
-        let copy = dir.copy();
-        let long = copy.files("store/tables/records/blobs").remove(0);
-        let file = if step % 8 == 7 { long } else { copy.table() };
+        let copy = if step % 8 == 7 { old.copy() } else { dir.copy() };
+        let file = copy.files(BLOB_FILES).pop().unwrap_or_else(|| copy.table());
         damage(&file, |bytes| step * (bytes.len() - 1) / 23);
         let Ok(mut tested) = copy.try_open() else {
             copy.refuses("is damaged");
@@ -250,14 +255,16 @@ fn a_damaged_segment_of_the_log_is_found_and_replaced_while_the_store_is_open() 
 #[test]
 #[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_damaged_value_that_the_cache_still_has_is_written_again() {
-    let mut tested = filled().open();
-    tested.holds(0..COUNT, value);
-    let file = tested.dir.files("store/tables/records/blobs").remove(0);
-    damage(&file, |_| 1_000);
-    let StoreReply::Page(page) = tested.ask(scan(all_of(BUCKET), u32::MAX, usize::MAX, false)) else {
-        panic!("one value has failed the page")
-    };
-    assert_eq!((page.records.len() as u64, page.damaged.len()), (COUNT - 1, 1));
-    tested.until(|_| !file.exists());
-    tested.stop().open().holds(0..COUNT, value);
+    for folder in [VALUE_FILES, BLOB_FILES] {
+        let mut tested = filled_for(folder).open();
+        tested.holds(0..COUNT, value);
+        let file = tested.dir.files(folder).remove(0);
+        damage(&file, |_| 1_000);
+        let StoreReply::Page(page) = tested.ask(scan(all_of(BUCKET), u32::MAX, usize::MAX, false)) else {
+            panic!("one value has failed the page")
+        };
+        assert_eq!((page.records.len() as u64, page.damaged.len()), (COUNT - 1, 1));
+        tested.until(|_| !file.exists());
+        tested.stop().open().holds(0..COUNT, value);
+    }
 }

@@ -8,8 +8,8 @@ use std::time::SystemTime;
 
 use torc_core::model::storage::{Meta, StoreOp};
 
-use crate::harness::{Dir, Tested, damage};
-use crate::missing_files::{checked_state, filled, holds_all};
+use crate::harness::{BLOB_FILES, Dir, Tested, VALUE_FILES, damage};
+use crate::missing_files::{checked_state, filled, filled_for, holds_all};
 use crate::scrub::scrub;
 
 fn obstacle(tested: &Tested) -> Option<String> {
@@ -38,13 +38,15 @@ fn a_file_that_is_overwritten_in_place_is_noticed_without_a_scrub() -> io::Resul
 
 #[test]
 fn a_file_that_is_only_touched_is_no_damage() -> io::Result<()> {
-    let mut tested = filled();
-    for folder in ["facts/tables", "records/tables", "records/blobs"] {
-        touch(&tested.dir.files(&format!("store/tables/{folder}"))[0])?;
+    for values in [VALUE_FILES, BLOB_FILES] {
+        let mut tested = filled_for(values);
+        for folder in ["store/tables/facts/tables", "store/tables/records/tables", values] {
+            touch(&tested.dir.files(folder)[0])?;
+        }
+        assert_eq!(obstacle(&tested), None);
+        assert_eq!(tested.store.stats().damaged_files, 0);
+        holds_all(&mut tested);
     }
-    assert_eq!(obstacle(&tested), None);
-    assert_eq!(tested.store.stats().damaged_files, 0);
-    holds_all(&mut tested);
     Ok(())
 }
 

@@ -15,7 +15,7 @@ use torc_core::model::storage::StoreError;
 use crate::disk::page_cache::Wait;
 use crate::tables::lookup::NEWEST;
 use crate::tables::repair::STEP_TABLES_MAX;
-use crate::tables::tests::{CACHE_BYTES, damage, flush, found, hold_no_files, mend, new, records, repair};
+use crate::tables::tests::{CACHE_BYTES, damage, flush, found, hold_no_files, mend, records, repair, with_blob_files};
 use crate::tables::trees::Tables;
 use crate::tables::writes::{merge, merge_by};
 use crate::wal::format::NO_RECORD;
@@ -33,7 +33,7 @@ fn value(number: usize) -> Bytes {
 
 /// Tables with one blob file, which is not open yet, and its path.
 fn written(count: usize) -> (TempDir, Tables, PathBuf) {
-    let (dir, tables) = new(&[]);
+    let (dir, tables) = with_blob_files(&[]);
     let items = (0..count).map(|number| Ok((name(number).into(), Some(value(number)))));
     tables.flush(items).expect("flushed");
     let file = tables.records.dir.join("blobs/0");

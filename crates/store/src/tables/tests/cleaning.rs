@@ -4,7 +4,8 @@ use std::io::ErrorKind;
 use std::sync::atomic::Ordering::Relaxed;
 
 use super::damage;
-use super::long_values::{assert_holds, name, paths, read, reopened, stored, with_value_files, write};
+use super::long_values::{assert_holds, name, paths, read, reopened, stored, write};
+use super::new;
 use crate::tables::trees::Tables;
 use crate::values::choice::Urgency;
 
@@ -24,7 +25,7 @@ pub(crate) fn clean(tables: &Tables, urgency: Urgency) -> usize {
 
 #[test]
 fn dead_values_go_without_a_change_of_any_table() {
-    let (dir, tables) = with_value_files();
+    let (dir, tables) = new(&[]);
     write(&tables, 0..600, 1);
     write(&tables, (0..600).step_by(2), 2);
     tables
@@ -47,7 +48,7 @@ fn dead_values_go_without_a_change_of_any_table() {
 
 #[test]
 fn after_a_start_samples_find_the_garbage_again() {
-    let (dir, tables) = with_value_files();
+    let (dir, tables) = new(&[]);
     write(&tables, 0..600, 1);
     write(&tables, 0..450, 2);
     let tables = reopened(&dir, tables);
@@ -63,7 +64,7 @@ fn after_a_start_samples_find_the_garbage_again() {
 
 #[test]
 fn an_estimate_condemns_no_value() {
-    let (_dir, tables) = with_value_files();
+    let (_dir, tables) = new(&[]);
     write(&tables, 0..20, 1);
     condemn_all(&tables);
     assert_eq!(clean(&tables, Urgency::WhileWriting), 1);
@@ -72,7 +73,7 @@ fn an_estimate_condemns_no_value() {
 
 #[test]
 fn a_file_whose_flush_has_not_ended_is_left_alone() {
-    let (_dir, tables) = with_value_files();
+    let (_dir, tables) = new(&[]);
     tables.values.file_bytes.store(10_000, Relaxed);
     let items = (0..20).map(|number| {
         condemn_all(&tables);
@@ -87,7 +88,7 @@ fn a_file_whose_flush_has_not_ended_is_left_alone() {
 /// The manifest on the disk may be the old one or the new one.
 #[test]
 fn nothing_is_cleaned_after_a_failed_change_of_the_tables() {
-    let (dir, tables) = with_value_files();
+    let (dir, tables) = new(&[]);
     write(&tables, 0..20, 1);
     let obstacle = dir.path().join("records/v2");
     std::fs::create_dir(&obstacle).expect("made");
@@ -108,7 +109,7 @@ fn nothing_is_cleaned_after_a_failed_change_of_the_tables() {
 
 #[test]
 fn a_flush_that_fails_again_and_again_keeps_the_values_of_one_try() {
-    let (dir, tables) = with_value_files();
+    let (dir, tables) = new(&[]);
     write(&tables, 0..20, 1);
     std::fs::create_dir(dir.path().join("records/v2")).expect("made");
     for _ in 0..5 {
@@ -123,7 +124,7 @@ fn a_flush_that_fails_again_and_again_keeps_the_values_of_one_try() {
 
 #[test]
 fn a_file_that_is_no_longer_in_force_is_not_rewritten() {
-    let (_dir, tables) = with_value_files();
+    let (_dir, tables) = new(&[]);
     (0..2).for_each(|file| write(&tables, 2 * file..2 * file + 2, 1));
     let old = tables.values.files();
     condemn_all(&tables);
@@ -134,7 +135,7 @@ fn a_file_that_is_no_longer_in_force_is_not_rewritten() {
 
 #[test]
 fn the_garbage_that_a_sampled_value_stands_for_is_not_lost_in_its_file() {
-    let (_dir, tables) = with_value_files();
+    let (_dir, tables) = new(&[]);
     tables.values.file_bytes.store(2_000, Relaxed);
     write(&tables, (0..8_000).step_by(41), 1);
     write(&tables, 8_000..8_600, 1);
@@ -146,7 +147,7 @@ fn the_garbage_that_a_sampled_value_stands_for_is_not_lost_in_its_file() {
 
 #[test]
 fn a_look_up_that_fails_keeps_the_value() -> std::io::Result<()> {
-    let (_dir, tables) = with_value_files();
+    let (_dir, tables) = new(&[]);
     write(&tables, 0..20, 1);
     let table = tables.records.table_path(0);
     let intact = std::fs::read(&table)?;
@@ -160,7 +161,7 @@ fn a_look_up_that_fails_keeps_the_value() -> std::io::Result<()> {
 
 #[test]
 fn a_scan_keeps_the_values_of_its_snapshot() {
-    let (_dir, tables) = with_value_files();
+    let (_dir, tables) = new(&[]);
     write(&tables, 0..20, 1);
     let old = paths(&tables).remove(0);
     let scan = super::records(&tables);
@@ -177,7 +178,7 @@ fn a_scan_keeps_the_values_of_its_snapshot() {
 
 #[test]
 fn a_corrupt_value_is_neither_dropped_nor_given_a_new_checksum() {
-    let (_dir, tables) = with_value_files();
+    let (_dir, tables) = new(&[]);
     write(&tables, 0..20, 1);
     let before = paths(&tables);
     damage(&before[0]);
@@ -190,7 +191,7 @@ fn a_corrupt_value_is_neither_dropped_nor_given_a_new_checksum() {
 
 #[test]
 fn a_start_deletes_the_files_whose_rewrite_is_in_force() {
-    let (dir, tables) = with_value_files();
+    let (dir, tables) = new(&[]);
     write(&tables, 0..20, 1);
     write(&tables, 0..15, 2);
     let old = paths(&tables);
@@ -204,7 +205,7 @@ fn a_start_deletes_the_files_whose_rewrite_is_in_force() {
 
 #[test]
 fn overwrites_make_debt_only_above_a_quarter_of_garbage_and_deletes_never() {
-    let (_dir, tables) = with_value_files();
+    let (_dir, tables) = new(&[]);
     let debt = || tables.values.debt_bytes.load(Relaxed) / 4_230;
     write(&tables, 0..100, 1);
     write(&tables, 0..30, 2);

@@ -4,7 +4,7 @@ use std::io;
 
 use tempfile::TempDir;
 
-use super::{CACHE_BYTES, all, mend, new};
+use super::{CACHE_BYTES, all, mend, with_blob_files};
 use crate::api::error::OpenError;
 use crate::disk::errors::is_full;
 use crate::tables::checksums::sections_of;
@@ -17,7 +17,7 @@ fn filled() -> (TempDir, String) {
     let short = "2".repeat(3_000);
     let long = "3".repeat(5_000);
     let records = format!("a {short}, b {short}, c {long}, d {short}, e {long}");
-    let (dir, _) = new(&["a 1, z 1", &format!("{records}, z")]);
+    let (dir, _) = with_blob_files(&["a 1, z 1", &format!("{records}, z")]);
     (dir, records)
 }
 

@@ -8,7 +8,7 @@ use lsm_tree::AbstractTree;
 use lsm_tree::compaction::PullDown;
 use tempfile::TempDir;
 
-use super::{CACHE_BYTES, all, damage, flush, hold_no_files, new, repair};
+use super::{CACHE_BYTES, all, damage, flush, hold_no_files, new, repair, with_blob_files};
 use crate::disk::read_errors::PERSISTENT_AFTER;
 use crate::tables::trees::Tables;
 use crate::tables::writes::merge;
@@ -17,12 +17,12 @@ use crate::tables::writes::merge;
 const FAILING: &str = "/proc/self/mem";
 
 fn open(dir: &TempDir) -> Tables {
-    Tables::open(dir.path(), CACHE_BYTES).expect("opened")
+    Tables::open_as(dir.path(), CACHE_BYTES, true).expect("opened")
 }
 
 /// Tables that hold no file open. Table 1 and blob file 1 have the record `b`.
 fn unheld() -> (TempDir, Tables) {
-    let (dir, _) = new(&["a 1", &format!("b {}", "1".repeat(5_000))]);
+    let (dir, _) = with_blob_files(&["a 1", &format!("b {}", "1".repeat(5_000))]);
     let tables = open(&dir);
     hold_no_files(&tables);
     let tree = tables.records.read().tree.clone();

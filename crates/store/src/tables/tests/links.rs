@@ -8,7 +8,7 @@ use lsm_tree::AbstractTree;
 use lsm_tree::compaction::{Leveled, PullDown};
 use tempfile::TempDir;
 
-use super::{CACHE_BYTES, all, damage, flush, mend, new, repair};
+use super::{CACHE_BYTES, all, damage, flush, mend, repair, with_blob_files};
 use crate::disk::page_cache::Wait;
 use crate::tables::lookup::NEWEST;
 use crate::tables::trees::Tables;
@@ -28,7 +28,7 @@ fn long() -> String {
 fn two_tables() -> (TempDir, Tables) {
     let long = long();
     let short = "2".repeat(3_000);
-    let (dir, tables) = new(&[&format!("a {long}, b {long}, c {long}, d {short}, e {short}, z {long}")]);
+    let (dir, tables) = with_blob_files(&[&format!("a {long}, b {long}, c {long}, d {short}, e {short}, z {long}")]);
     merge_by(&tables.records, |tree| tree.major_compact(1, NEWEST)).expect("merged");
     assert_eq!(tables.records.read().tables().count(), 2);
     (dir, tables)
@@ -124,7 +124,7 @@ fn the_list_of_a_lost_table_frees_no_value_of_another() -> io::Result<()> {
 /// Otherwise every merge would read the entries of all new tables, and the first after a start those of all.
 #[test]
 fn intact_lists_balance_while_values_are_overwritten_removed_and_moved() -> io::Result<()> {
-    let (_dir, tables) = new(&[]);
+    let (_dir, tables) = with_blob_files(&[]);
     let tree = &tables.records;
     let long = long();
     let short = "2".repeat(3_000);

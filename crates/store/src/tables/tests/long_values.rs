@@ -23,17 +23,9 @@ use crate::values::frame::Frame;
 use crate::values::pointer::{MARK, Pointer};
 use crate::values::reader::Remains;
 
-pub(super) fn with_value_files() -> (TempDir, Tables) {
-    let (dir, tables) = new(&[]);
-    tables.use_value_files();
-    (dir, tables)
-}
-
 pub(super) fn reopened(dir: &TempDir, tables: Tables) -> Tables {
     drop(tables);
-    let tables = Tables::open(dir.path(), CACHE_BYTES).expect("opened");
-    tables.use_value_files();
-    tables
+    Tables::open(dir.path(), CACHE_BYTES).expect("opened")
 }
 
 /// Names are in the order of their numbers.
@@ -85,7 +77,7 @@ pub(super) fn are_outlined(tables: &Tables) -> Vec<bool> {
 
 #[test]
 fn values_of_all_lengths_come_back_also_after_a_start() {
-    let (dir, tables) = with_value_files();
+    let (dir, tables) = new(&[]);
     let lengths = [1, 4_095, 4_096, 16_385, 3 << 20];
     let values = lengths.map(|length| Bytes::from(vec![7; length]));
     // This one looks like a pointer.
@@ -116,7 +108,7 @@ fn values_of_all_lengths_come_back_also_after_a_start() {
 
 #[test]
 fn a_scan_for_outlines_reads_no_value_file() {
-    let (dir, tables) = with_value_files();
+    let (dir, tables) = new(&[]);
     write(&tables, 0..3, 1);
     let tables = reopened(&dir, tables);
     std::fs::write(&paths(&tables)[0], "").expect("writable");
@@ -141,7 +133,7 @@ fn a_scan_for_outlines_reads_no_value_file() {
 
 #[test]
 fn a_value_file_and_a_pointer_have_these_bytes_for_ever() {
-    let (_dir, tables) = with_value_files();
+    let (_dir, tables) = new(&[]);
     let item = Ok((Bytes::from_static(b"ab"), Some(Bytes::from_static(&[MARK]))));
     tables.flush(std::iter::once(item)).expect("flushed");
     let path = &paths(&tables)[0];
@@ -163,7 +155,7 @@ fn a_value_file_and_a_pointer_have_these_bytes_for_ever() {
 fn sample_file() -> &'static (Vec<u8>, FileName) {
     static FILE: std::sync::OnceLock<(Vec<u8>, FileName)> = std::sync::OnceLock::new();
     FILE.get_or_init(|| {
-        let (_dir, tables) = with_value_files();
+        let (_dir, tables) = new(&[]);
         let items = (0..300).map(|number| Ok((name(number), Some(Bytes::from_static(&[MARK])))));
         tables.flush(items).expect("flushed");
         let file = &tables.values.files().0[0];

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use lsm_tree::compaction::PullDown;
 use lsm_tree::{AbstractTree, InternalValue, ValueType};
 
-use super::{all, damage, flush, new};
+use super::{all, damage, flush, new, with_blob_files};
 use crate::base::lock::lock;
 use crate::base::testing::directory;
 use crate::disk::missing::{Missing, Prospect};
@@ -20,7 +20,7 @@ use crate::tables::writes::{merge, merge_by, write_run};
 #[test]
 fn a_file_beyond_the_bound_of_handles_is_missed_too_and_left_to_repair() -> io::Result<()> {
     let dir = directory();
-    let open = || Tables::open(dir.path(), 1 << 20).expect("sound");
+    let open = || Tables::open_as(dir.path(), 1 << 20, true).expect("sound");
     for name in ["a", "b", "c"] {
         flush(&open(), &format!("{name} {}", "1".repeat(5_000)));
     }
@@ -97,7 +97,7 @@ fn a_tree_is_not_reopened_from_an_older_manifest() -> io::Result<()> {
 
 #[test]
 fn files_that_are_deleted_as_soon_as_a_manifest_names_them_are_saved() -> io::Result<()> {
-    let (dir, tables) = new(&["a 1"]);
+    let (dir, tables) = with_blob_files(&["a 1"]);
     let records = &tables.records;
     let long = "2".repeat(5_000);
     let value = InternalValue::from_components("b", long.as_str(), records.numbers.next(), ValueType::Value);

@@ -48,9 +48,19 @@ const CACHE_BYTES: u64 = 1 << 20;
 /// Tables with a flush of each text. The path is relative, as a node's is by default: with such a path, tables must not
 /// count as unfinished and fill the disk.
 fn new(texts: &[&str]) -> (TempDir, Tables) {
+    new_as(false, texts)
+}
+
+/// As [`new`], but long values go into blob files, as in format 8.
+pub(crate) fn with_blob_files(texts: &[&str]) -> (TempDir, Tables) {
+    new_as(true, texts)
+}
+
+fn new_as(writes_blob_files: bool, texts: &[&str]) -> (TempDir, Tables) {
     let dir = directory();
     let up = "../".repeat(std::env::current_dir().expect("there").iter().count());
-    let tables = Tables::open(Path::new(&format!("{up}{}", dir.path().display())), CACHE_BYTES).expect("opened");
+    let path = PathBuf::from(format!("{up}{}", dir.path().display()));
+    let tables = Tables::open_as(&path, CACHE_BYTES, writes_blob_files).expect("opened");
     texts.iter().for_each(|text| flush(&tables, text));
     (dir, tables)
 }
@@ -143,7 +153,7 @@ fn what_is_written_again_and_again_takes_little_space_on_the_disk_and_what_it_re
     // Long values are separated and compressed one by one. Their space is freed once a quarter of their file is
     // garbage.
     for (length, percent_max) in [(1_000, 60), (5_000, 90)] {
-        let (_dir, tables) = new(&[]);
+        let (_dir, tables) = with_blob_files(&[]);
         for round in 0..40 {
             tables.flush(documents(round, length)).expect("flushed");
             while tables.merge().expect("merged") {}
@@ -165,7 +175,7 @@ fn what_is_written_again_and_again_takes_little_space_on_the_disk_and_what_it_re
 /// If deleted large values counted towards what a merge would write, a half-full node would refuse all writes for good.
 #[test]
 fn garbage_never_raises_the_reserve_and_merges_move_values_only_into_spare_space() {
-    let (_dir, tables) = new(&[]);
+    let (_dir, tables) = with_blob_files(&[]);
     (0..8).for_each(|round| tables.flush(documents(round, 5_000)).expect("flushed"));
     let reserve = tables.merge_bytes_max();
     assert!(tables.merge().expect("merged"));
@@ -292,7 +302,7 @@ fn nothing_older_is_uncovered_by_two_damaged_tables_either() {
 /// If the manifest still counted a discarded file's garbage, a new file with its number would seem dead and be deleted.
 #[test]
 fn a_new_file_of_values_does_not_inherit_the_garbage_of_an_old_one() {
-    let (dir, tables) = new(&[]);
+    let (dir, tables) = with_blob_files(&[]);
     let long = format!("a {}", "long".repeat(2_000));
     flush(&tables, &long);
     damage(&dir.path().join("records/blobs/0"));
@@ -301,7 +311,7 @@ fn a_new_file_of_values_does_not_inherit_the_garbage_of_an_old_one() {
     repair(&tables);
     assert!(!dir.path().join("records/blobs/0").exists());
     drop(tables);
-    let tables = Tables::open(dir.path(), CACHE_BYTES).expect("sound");
+    let tables = Tables::open_as(dir.path(), CACHE_BYTES, true).expect("sound");
     flush(&tables, &long);
     assert!(merge(&tables.records, PullDown(0, 6)).expect("merged"));
     assert_eq!(all(&tables), long);
@@ -311,7 +321,7 @@ fn a_new_file_of_values_does_not_inherit_the_garbage_of_an_old_one() {
 /// succeed.
 #[test]
 fn a_record_whose_file_of_values_is_not_in_the_manifest_is_damaged_and_its_table_is_rewritten() {
-    let (_dir, tables) = new(&[]);
+    let (_dir, tables) = with_blob_files(&[]);
     let items = [("a", 9_000), ("b", 1)];
     let items = items.map(|(name, bytes)| InternalValue::from_components(name, "1".repeat(bytes), 0, ValueType::Value));
     let without_values = tables.records.write(|tree| {
@@ -431,7 +441,7 @@ fn when_a_manifest_is_half_written_over_the_one_before_it_counts() {
 /// Whatever byte of the list of tables is wrong, it is noticed, and no file is removed that it fails to name.
 #[test]
 fn a_flipped_byte_anywhere_in_a_manifest_is_damage_or_harmless() {
-    let (dir, tables) = new(&[]);
+    let (dir, tables) = with_blob_files(&[]);
     for stored in ["1", "2", "3"] {
         flush(&tables, &format!("a {stored}, b {}", stored.repeat(9_000)));
     }
@@ -468,7 +478,7 @@ fn a_flipped_byte_anywhere_in_a_manifest_is_damage_or_harmless() {
 fn a_file_whose_io_errors_last_is_damaged_and_given_up_whoever_meets_them() {
     for (folder, who) in itertools::iproduct!(["tables", "blobs"], ["read", "scan", "scrub", "merge"]) {
         let long = "1".repeat(5_000);
-        let (dir, tables) = new(&["a 1, z 1", &format!("b {long}, c 1"), "y 1"]);
+        let (dir, tables) = with_blob_files(&["a 1, z 1", &format!("b {long}, c 1"), "y 1"]);
         drop(tables);
         let tables = Tables::open(dir.path(), CACHE_BYTES).expect("opened");
         hold_no_files(&tables);
@@ -568,5 +578,7 @@ fn lacks_handles_and_space() {
         flush(&tables, &format!("b {long}, c {long}"));
         while tables.merge().expect("merged") {}
     }
+    // The cleaner's thread would delete the value files of the failed flushes.
+    tables.values.delete_retired(|| false).expect("deleted");
     assert_eq!(tables.unfinished_bytes(), 0, "half-written files are left");
 }

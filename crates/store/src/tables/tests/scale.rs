@@ -125,7 +125,7 @@ impl Scaled {
             assert!(read(&self.tables, scattered(number)) == Ok(Some(stored(number, version))));
         }
         Costs {
-            files: self.tables.values.files().0.len() + self.tables.blob_files().len(),
+            files: self.tables.values.files().0.len(),
             peak_per_live: peak_bytes as f64 / live_bytes as f64,
             read_per_freed: read_bytes as f64 / freed_bytes.max(1) as f64,
             table_bytes_per_overwrite: self.merged_bytes / (rounds * count),
@@ -147,16 +147,10 @@ impl Scaled {
     }
 }
 
-fn with_value_files(scale: u64) -> Scaled {
-    let scaled = Scaled::by(scale);
-    scaled.tables.use_value_files();
-    scaled
-}
-
 #[test]
 #[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
 fn under_overwrites_a_thousand_value_files_stay_within_half_more_than_their_live_size() {
-    let costs = with_value_files(SCALE).overwrite(32, 2);
+    let costs = Scaled::new().overwrite(32, 2);
     assert!((1_000..2_500).contains(&costs.files), "{costs:?}");
     assert!(costs.peak_per_live < 1.5 && costs.read_per_freed < 10.0, "{costs:?}");
     assert!(costs.table_bytes_per_overwrite < 4_230, "{costs:?}");
@@ -176,19 +170,13 @@ fn megabytes() -> u64 {
 #[test]
 #[ignore = "no test: a measurement; MEGABYTES sets its size"]
 fn costs_of_long_values() {
-    println!("{:.2?}", with_value_files(SCALE).overwrite(megabytes(), 1));
+    println!("{:.2?}", Scaled::new().overwrite(megabytes(), 1));
 }
 
 #[test]
 #[ignore = "no test: a measurement; MEGABYTES sets its size"]
 fn costs_of_long_values_at_full_scale() {
-    println!("{:.2?}", with_value_files(1).overwrite(megabytes(), 1));
-}
-
-#[test]
-#[ignore = "no test: a measurement; MEGABYTES sets its size"]
-fn costs_of_long_values_in_format_8() {
-    println!("{:.2?}", Scaled::new().overwrite(megabytes(), 1));
+    println!("{:.2?}", Scaled::by(1).overwrite(megabytes(), 1));
 }
 
 #[test]

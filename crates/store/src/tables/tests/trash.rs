@@ -9,7 +9,7 @@ use tempfile::TempDir;
 
 use crate::disk::shrink::PIECE_BYTES;
 use crate::tables::folders::FOLDERS;
-use crate::tables::tests::{new, records};
+use crate::tables::tests::{new, records, with_blob_files};
 use crate::tables::trash::paths;
 use crate::tables::trees::Tables;
 use crate::tables::writes::merge;
@@ -17,7 +17,7 @@ use crate::tables::writes::merge;
 /// A table and a file of values, each of several pieces, with their handles. A second flush has replaced all of
 /// their records. The scan began before that.
 fn replaced_files() -> (TempDir, Tables, Vec<File>, impl Iterator<Item = bool>) {
-    let (dir, tables) = new(&[]);
+    let (dir, tables) = with_blob_files(&[]);
     tables.allow_rests(true);
     let noise = |length: usize| {
         let mut bytes = vec![0; length];

@@ -7,7 +7,8 @@ use std::time::{Duration, Instant};
 
 use torc_core::model::storage::StoreError;
 
-use super::long_values::{are_outlined, assert_holds, name, paths, read, reopened, with_value_files, write};
+use super::long_values::{are_outlined, assert_holds, name, paths, read, reopened, write};
+use super::new;
 use crate::base::lock::lock;
 use crate::tables::trees::Tables;
 use crate::tables::value_repair::ValueRepairs;
@@ -47,7 +48,7 @@ fn a_flipped_bit_anywhere_costs_one_value_at_most_and_the_file_stays_until_that_
         .chain([3_000])
         .chain((6 * FRAME_BYTES..6 * FRAME_BYTES + 140).step_by(3))
     {
-        let (dir, tables) = with_value_files();
+        let (dir, tables) = new(&[]);
         write(&tables, 0..6, 1);
         let tables = reopened(&dir, tables);
         let file = paths(&tables).remove(0);
@@ -69,7 +70,7 @@ fn a_flipped_bit_anywhere_costs_one_value_at_most_and_the_file_stays_until_that_
 #[test]
 fn a_file_that_a_start_misses_is_noticed_wherever_it_was_and_its_numbers_are_not_used_again() -> io::Result<()> {
     for gone in 0..3 {
-        let (dir, tables) = with_value_files();
+        let (dir, tables) = new(&[]);
         (0..3).for_each(|file| write(&tables, 2 * file..2 * file + 2, 1));
         std::fs::remove_file(&paths(&tables)[gone as usize])?;
         let tables = reopened(&dir, tables);
@@ -89,7 +90,7 @@ fn a_file_that_a_start_misses_is_noticed_wherever_it_was_and_its_numbers_are_not
 
 #[test]
 fn a_copy_of_a_file_that_the_start_has_missed_brings_back_its_values() -> io::Result<()> {
-    let (dir, tables) = with_value_files();
+    let (dir, tables) = new(&[]);
     (0..3).for_each(|file| write(&tables, 2 * file..2 * file + 2, 1));
     let files = paths(&tables);
     let copy = std::fs::read(&files[1])?;
@@ -107,7 +108,7 @@ fn a_copy_of_a_file_that_the_start_has_missed_brings_back_its_values() -> io::Re
 
 #[test]
 fn the_newest_file_is_missed_also_if_the_end_mark_has_gone_with_it() -> io::Result<()> {
-    let (dir, tables) = with_value_files();
+    let (dir, tables) = new(&[]);
     (0..2).for_each(|file| write(&tables, 2 * file..2 * file + 2, 1));
     std::fs::remove_file(&paths(&tables)[1])?;
     std::fs::remove_file(tables.values.common.dir.join("000000000004.end"))?;
@@ -123,7 +124,7 @@ fn the_newest_file_is_missed_also_if_the_end_mark_has_gone_with_it() -> io::Resu
 
 #[test]
 fn a_cut_file_keeps_its_first_values_and_a_copy_brings_back_the_others() -> io::Result<()> {
-    let (dir, tables) = with_value_files();
+    let (dir, tables) = new(&[]);
     write(&tables, 0..6, 1);
     let tables = reopened(&dir, tables);
     let file = paths(&tables).remove(0);
@@ -142,7 +143,7 @@ fn a_cut_file_keeps_its_first_values_and_a_copy_brings_back_the_others() -> io::
 
 #[test]
 fn a_file_that_is_deleted_or_replaced_while_it_is_open_is_put_back() -> io::Result<()> {
-    let (dir, tables) = with_value_files();
+    let (dir, tables) = new(&[]);
     (0..2).for_each(|file| write(&tables, 2 * file..2 * file + 2, 1));
     let files = paths(&tables);
     std::fs::remove_dir_all(&tables.values.common.dir)?;
@@ -157,7 +158,7 @@ fn a_file_that_is_deleted_or_replaced_while_it_is_open_is_put_back() -> io::Resu
 
 #[test]
 fn damage_that_comes_after_the_search_stops_the_rewrite() -> io::Result<()> {
-    let (_dir, tables) = with_value_files();
+    let (_dir, tables) = new(&[]);
     write(&tables, 0..6, 1);
     let file = paths(&tables).remove(0);
     flip(&file, 100)?;

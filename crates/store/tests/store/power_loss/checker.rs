@@ -3,11 +3,11 @@
 
 use bytes::Bytes;
 use torc_core::model::storage::{StoreOp, StoreReply};
-use torc_store::format_of;
+use torc_store::{FORMAT, format_of};
 
 use super::disk::Disk;
 use super::workload::{DATA, Promise, STATES, State};
-use crate::harness::{BUCKET, Dir, Tested, all_of, scan};
+use crate::harness::{BUCKET, Dir, Tested, VALUE_FILES, all_of, scan};
 
 /// What a start has found.
 #[derive(Clone, Copy, Debug)]
@@ -24,7 +24,7 @@ impl Recovered {
         disk.write_to(&dir.options.dir).expect("writable");
         dir.options.dir.push(DATA);
         let format = format_of(&dir.options.dir);
-        let beside_values = dir.files("store/tables/records/long-values");
+        let beside_values = dir.files(VALUE_FILES);
         if format < Some(9) && beside_values.iter().any(|path| path.extension().is_none()) {
             return Err("a value file was written before its format was durable".into());
         }
@@ -42,12 +42,12 @@ impl Recovered {
         Ok(Self { steps, boots, format })
     }
 
-    pub fn check(self, promise: Promise, has_markers: bool) -> Result<(), String> {
+    pub fn check(self, promise: Promise, old_steps: usize) -> Result<(), String> {
         if self.steps < promise.steps || self.boots < promise.boots {
             return Err(format!("what was acknowledged is lost: {self:?} after {promise:?}"));
         }
-        if has_markers && self.format < Some(8) {
-            return Err("an apply marker was written before its format was durable".into());
+        if promise.steps > old_steps && self.format != Some(FORMAT) {
+            return Err("a commit was acknowledged before its format was durable".into());
         }
         Ok(())
     }

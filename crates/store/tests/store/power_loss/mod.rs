@@ -7,16 +7,18 @@ mod recording;
 mod trace;
 mod workload;
 
+use std::ops::RangeInclusive;
+
 use itertools::Itertools;
 
 use self::disk::Loss;
-use self::recording::Recording;
+use self::recording::{Moment, Recording};
 use self::trace::{Action, Call};
 use self::workload::ROUND;
 
 /// The steps that lead to one compaction.
 const SHORT: usize = 5 * ROUND;
-/// The steps that lead to a second compaction, which rewrites blob files.
+/// The steps that lead to a second compaction, which in format 8 rewrites blob files.
 const LONG: usize = 9 * ROUND;
 
 /// What a path is to the store.
@@ -79,17 +81,32 @@ fn calls_of_start(run: &Recording) -> impl Iterator<Item = usize> {
     (0..=run.opened()).filter(|at| kind_of(&run.calls[*at]) != Kind::Reserve)
 }
 
-fn assert_has_met_each_mechanism(run: &Recording) {
+fn creations(run: &Recording, kind: Kind) -> Vec<usize> {
+    run.find(|call| call.is_creation() && kind_of(call) == kind && !call.path.ends_with(".end"))
+}
+
+/// How many threads have written files of this kind.
+fn writers(run: &Recording, kind: Kind) -> usize {
+    creations(run, kind)
+        .iter()
+        .map(|at| run.calls[*at].thread)
+        .unique()
+        .count()
+}
+
+/// `long_values` is the kind of file that holds those.
+fn assert_has_met_each_mechanism(run: &Recording, long_values: Kind) {
     let renames_to = |ending| run.find(|call| call.is_rename() && call.path.ends_with(ending)).len();
     let creations_in = |folder| run.find(|call| call.is_creation() && call.path.contains(folder)).len();
-    assert_eq!(renames_to("/identity"), 2, "the creation, and the raise of the format");
+    assert_eq!(renames_to("/identity"), 1, "the creation");
     assert!(run.killed_after(run.last()).has_markers, "apply markers");
     // The first segment has a Raft entry that is still needed.
     assert_eq!(renames_to("/00000001.spare"), 1, "the rewriting of Raft entries");
     assert!(renames_to(".log") > 0, "the reuse of a segment");
-    for folder in ["records/tables/", "records/blobs/", "facts/tables/"] {
+    for folder in ["records/tables/", "facts/tables/"] {
         assert!(creations_in(folder) > 0, "a flush into {folder}");
     }
+    assert!(writers(run, long_values) > 0, "a flush of long values");
     assert!(!removals(run, Kind::Manifest).is_empty(), "a new manifest");
     assert!(!removals(run, Kind::Table).is_empty(), "a compaction");
 }
@@ -98,7 +115,7 @@ fn assert_has_met_each_mechanism(run: &Recording) {
 #[ignore = "needs strace: cargo xtask ci tests"]
 fn the_power_may_fail_when_a_file_has_just_replaced_another() {
     let run = Recording::of_new_store(SHORT);
-    assert_has_met_each_mechanism(&run);
+    assert_has_met_each_mechanism(&run, Kind::ValueFile);
     let renames = run.find(Call::is_rename).into_iter().rev();
     let last_renames = renames.unique_by(|at| kind_of(&run.calls[*at]));
     run.assert_survives(last_renames.chain([removals(&run, Kind::Table)[0], run.last()]));
@@ -151,23 +168,53 @@ fn the_power_may_fail_after_two_kills_during_the_creation() {
 #[ignore = "slow, and needs strace: cargo xtask ci slow-tests"]
 fn the_power_may_fail_after_any_call() {
     let run = Recording::of_new_store(LONG);
-    assert_has_met_each_mechanism(&run);
-    let blob_files = run.find(|call| call.is_creation() && kind_of(call) == Kind::BlobFile);
-    let writers = blob_files.iter().map(|at| run.calls[*at].thread).unique();
-    assert_eq!(writers.count(), 2, "both flushes and compactions write blob files");
+    assert_has_met_each_mechanism(&run, Kind::ValueFile);
+    run.assert_survives(0..=run.last());
+}
+
+/// Until their conversion, compactions rewrite and delete blob files.
+#[test]
+#[ignore = "slow, and needs strace: cargo xtask ci slow-tests"]
+fn the_power_may_fail_after_any_call_with_blob_files() {
+    let run = Recording::of_format_8(LONG);
+    assert_has_met_each_mechanism(&run, Kind::BlobFile);
+    assert_eq!(
+        writers(&run, Kind::BlobFile),
+        2,
+        "both flushes and compactions write blob files"
+    );
     assert!(!removals(&run, Kind::BlobFile).is_empty());
     run.assert_survives(0..=run.last());
 }
 
-/// Two rounds in format 8, and then the conversion, flushes into value files and their cleaning.
+/// A store after two rounds in format 8, without the folder of value files that old directories may lack.
+fn old_store() -> Moment {
+    let mut run = Recording::of_format_8(2 * ROUND);
+    for kind in [Kind::ValueFile, Kind::ValuesFolder] {
+        let mut call = run.calls[run.find(|call| kind_of(call) == kind)[0]].clone();
+        call.action = Action::Remove;
+        run.calls.push(call);
+    }
+    run.killed_after(run.last()).lose_power(Loss::Nothing)
+}
+
+/// A folder of value files must be durable before the format that needs it, and the format before any value file.
+#[test]
+#[ignore = "needs strace: cargo xtask ci tests"]
+fn the_power_may_fail_during_the_raise_of_the_format_and_after_a_kill_has_left_it_unsynced() {
+    let run = old_store().restart(0);
+    run.assert_survives(calls_of_start(&run));
+    let raise = run.find(|call| call.is_rename() && kind_of(call) == Kind::Identity)[0];
+    let restart = run.killed_after(raise).restart(0);
+    restart.assert_survives([restart.opened(), restart.last()]);
+}
+
+/// The raise of an old store, and then the conversion, flushes into value files and their cleaning.
 fn upgraded() -> Recording {
-    let run = Recording::with_upgrade_at(2 * ROUND, SHORT + ROUND);
+    let run = old_store().restart(SHORT - ROUND);
     assert!(!removals(&run, Kind::BlobFile).is_empty(), "a conversion");
-    let has_values = |call: &Call| kind_of(call) == Kind::ValueFile && !call.path.ends_with(".end");
-    let value_files = run.find(|call| call.is_creation() && has_values(call));
-    let writers = value_files.iter().map(|at| run.calls[*at].thread).unique();
     assert_eq!(
-        writers.count(),
+        writers(&run, Kind::ValueFile),
         3,
         "the conversion, flushes and the cleaner write value files"
     );
@@ -193,14 +240,19 @@ fn the_power_may_fail_after_a_kill_has_left_the_name_of_a_value_file_unsynced() 
 
 #[test]
 #[ignore = "slow, and needs strace: cargo xtask ci slow-tests"]
-fn a_missing_sync_of_a_value_file_or_its_folder_is_caught() {
+fn a_missing_sync_of_blob_files_or_during_an_upgrade_is_caught() {
+    let old = Recording::of_format_8(2 * ROUND);
+    for kind in [Kind::BlobFile, Kind::BlobsFolder] {
+        assert_is_caught(&old, kind, &(old.opened()..=old.last()), "does not open");
+    }
     let run = upgraded();
-    for kind in [Kind::ValueFile, Kind::ValuesFolder] {
-        let mut faulty = run.clone();
-        for at in syncs(&run, kind) {
-            faulty.calls[at].action = Action::Sync { overlapped: usize::MAX };
-        }
-        assert!(faulty.check([run.last()]).is_err(), "{kind:?}");
+    for (kind, complaint) in [
+        (Kind::DataFolder, "before its format was durable"),
+        (Kind::Identity, "before its format was durable"),
+        (Kind::ValueFile, "damage"),
+        (Kind::ValuesFolder, "damage"),
+    ] {
+        assert_is_caught(&run, kind, &(0..=run.last()), complaint);
     }
 }
 
@@ -234,7 +286,19 @@ fn the_power_may_fail_during_the_recovery_from_a_kill() {
     interrupt_and_restart(|_| None);
 }
 
-/// Each planted bug makes the model ignore the syncs of one kind of file, from some call on.
+/// Plants a bug: the model ignores the syncs of one kind of file among these calls.
+fn assert_is_caught(run: &Recording, kind: Kind, calls: &RangeInclusive<usize>, complaint: &str) {
+    let mut faulty = run.clone();
+    for at in syncs(run, kind).into_iter().filter(|at| calls.contains(at)) {
+        faulty.calls[at].action = Action::Sync { overlapped: usize::MAX };
+    }
+    let text = faulty.check([*calls.end()]).err().map(|failure| failure.text);
+    assert!(
+        text.as_ref().is_some_and(|text| text.contains(complaint)),
+        "{kind:?}: {text:?}"
+    );
+}
+
 #[test]
 #[ignore = "slow, and needs strace: cargo xtask ci slow-tests"]
 fn each_kind_of_missing_sync_is_caught() {
@@ -246,8 +310,8 @@ fn each_kind_of_missing_sync_is_caught() {
     let planted = [
         (Kind::Ancestor, 0..=last, "acknowledged"),
         (Kind::InnerFolder, 0..=last, "does not open"),
-        (Kind::DataFolder, opened..=last, "apply marker"),
-        (Kind::Identity, opened..=last, "does not open"),
+        (Kind::DataFolder, 0..=last, "acknowledged"),
+        (Kind::Identity, 0..=last, "before its format was durable"),
         (Kind::LogFolder, opened..=last, "does not open"),
         (Kind::Segment, opened..=first_answer, "acknowledged"),
         (Kind::TreeFolder, opened..=last, "never had"),
@@ -255,22 +319,14 @@ fn each_kind_of_missing_sync_is_caught() {
         (Kind::Current, opened..=last, "does not open"),
         (Kind::TablesFolder, opened..=last, "does not open"),
         (Kind::Table, opened..=last, "does not open"),
-        (Kind::BlobsFolder, opened..=last, "does not open"),
-        (Kind::BlobFile, opened..=last, "does not open"),
+        (Kind::ValuesFolder, opened..=last, "damage"),
+        (Kind::ValueFile, opened..=last, "damage"),
     ];
     let synced_kinds = run.calls.iter().filter(|call| call.is_sync()).map(kind_of).unique();
-    // That folder is empty in format 8, and has its own test.
-    let synced_kinds = synced_kinds.filter(|kind| *kind != Kind::ValuesFolder);
+    // That folder is empty in a new store, and has its own test.
+    let synced_kinds = synced_kinds.filter(|kind| *kind != Kind::BlobsFolder);
     assert_eq!(synced_kinds.count(), planted.len(), "each kind of sync has its row");
     for (kind, calls, complaint) in planted {
-        let mut faulty = run.clone();
-        for at in syncs(&run, kind).into_iter().filter(|at| calls.contains(at)) {
-            faulty.calls[at].action = Action::Sync { overlapped: usize::MAX };
-        }
-        let text = faulty.check([*calls.end()]).err().map(|failure| failure.text);
-        assert!(
-            text.as_ref().is_some_and(|text| text.contains(complaint)),
-            "{kind:?}: {text:?}"
-        );
+        assert_is_caught(&run, kind, &calls, complaint);
     }
 }

@@ -26,7 +26,8 @@ pub struct Moment {
     disk: Disk,
     promise: Promise,
     pub has_markers: bool,
-    upgrade_step: usize,
+    /// So many of the first steps are taken in format 8.
+    old_steps: usize,
 }
 
 pub struct Failure {
@@ -35,17 +36,21 @@ pub struct Failure {
 }
 
 impl Recording {
-    /// The store stays in format 8.
     pub fn of_new_store(steps: usize) -> Self {
-        Self::with_upgrade_at(usize::MAX, steps)
+        Self::of_first_start(0, steps)
     }
 
-    pub fn with_upgrade_at(upgrade_step: usize, steps: usize) -> Self {
+    /// A restart after these steps upgrades the store.
+    pub fn of_format_8(steps: usize) -> Self {
+        Self::of_first_start(steps, steps)
+    }
+
+    fn of_first_start(old_steps: usize, steps: usize) -> Self {
         let start = Moment {
             disk: Disk::empty(),
             promise: Promise::default(),
             has_markers: false,
-            upgrade_step,
+            old_steps,
         };
         start.restart(steps)
     }
@@ -105,7 +110,7 @@ impl Recording {
                     .or_insert_with(|| Recovered::open(&disk));
                 if let Err(why) = recovered
                     .clone()
-                    .and_then(|it| it.check(moment.promise, moment.has_markers))
+                    .and_then(|it| it.check(moment.promise, moment.old_steps))
                 {
                     let last_calls = self.calls[..=at].iter().tail(20).map(Call::describe).join("\n");
                     let text = format!("{why}\nThe loss was {loss:?}, after call {at}:\n{last_calls}");
@@ -135,7 +140,7 @@ impl Moment {
         let real = Dir::in_memory();
         let root = real.options.dir.canonicalize().expect("it exists");
         self.disk.write_to(&root).expect("writable");
-        let command = workload::command(&root, first..first + steps, self.upgrade_step);
+        let command = workload::command(&root, first..first + steps, self.old_steps);
         let calls = trace::record(&command, &root);
         let recording = Recording { start: self, calls };
 

@@ -26,13 +26,13 @@ pub const DATA: &str = "torc/n1";
 pub const ROUND: usize = 9;
 const FILLING: usize = 5;
 const ROUNDS_MAX: usize = 12;
-/// A value of this length goes into a value file, or before format 9 into a blob file.
+/// A value of this length goes into a value file, or in format 8 into a blob file.
 const LONG_BYTES: usize = 4_200;
 
 const ROOT_VARIABLE: &str = "TORC_STORE_TEST_DIR";
 const FIRST_VARIABLE: &str = "TORC_STORE_TEST_FIRST_STEP";
 const END_VARIABLE: &str = "TORC_STORE_TEST_END_STEP";
-const UPGRADE_VARIABLE: &str = "TORC_STORE_TEST_UPGRADE_STEP";
+const OLD_VARIABLE: &str = "TORC_STORE_TEST_OLD_STEPS";
 
 /// The state after each number of steps. All differ.
 pub static STATES: LazyLock<Vec<State>> = LazyLock::new(|| {
@@ -99,15 +99,15 @@ impl Promise {
     }
 }
 
-/// A process that opens the store below `root`, takes these steps, and stops cleanly. From `upgrade_step` on, the store
-/// may use the newest format.
-pub fn command(root: &Path, steps: Range<usize>, upgrade_step: usize) -> Command {
+/// A process that opens the store below `root`, takes these steps, and stops cleanly. It writes format 8 if it begins
+/// within the first `old_steps`.
+pub fn command(root: &Path, steps: Range<usize>, old_steps: usize) -> Command {
     let mut child = Command::new(std::env::current_exe().expect("this test"));
     child.args(["--exact", "power_loss::workload::child", "--ignored", "--nocapture"]);
     child.env(ROOT_VARIABLE, root);
     child.env(FIRST_VARIABLE, steps.start.to_string());
     child.env(END_VARIABLE, steps.end.to_string());
-    child.env(UPGRADE_VARIABLE, upgrade_step.to_string());
+    child.env(OLD_VARIABLE, old_steps.to_string());
     child
 }
 
@@ -119,20 +119,18 @@ fn child() {
     };
     let number = |name| std::env::var(name).expect("set").parse::<usize>().expect("a number");
     let steps = number(FIRST_VARIABLE)..number(END_VARIABLE);
-    let upgrade_step = number(UPGRADE_VARIABLE);
+    let old_steps = number(OLD_VARIABLE);
     let mut dir = Dir::new();
     dir.options.dir = Path::new(&root).join(DATA);
     // A periodic sync could hide a missing one.
     dir.options.sync_interval = Duration::from_secs(3_600);
+    dir.options.writes_format_8 = steps.start < old_steps;
     let mut tested = dir.open();
     let boots = tested.boot.incarnation;
     let promise = |steps| Promise { steps, boots }.announce();
     // A node shows what its start has found, so that must stay even if it was never acknowledged.
     promise(steps.start);
     for number in steps.clone() {
-        if number >= upgrade_step {
-            tested.store.allow_newest_format();
-        }
         if number % ROUND == FILLING {
             await_tables(&mut tested);
         }
@@ -152,7 +150,7 @@ fn child() {
     }
     await_tables(&mut tested);
     tested.until(|_| dir.segments().len() == 1);
-    if steps.contains(&upgrade_step) {
+    if old_steps > 0 && steps.contains(&old_steps) {
         tested.until(|store| store.stats().unconverted_bytes == 0 && store.stats().cleaner_written_bytes > 0);
     }
     let marker = CleanMarker {
@@ -182,7 +180,7 @@ fn step(number: usize, before: &State) -> StoreOp {
             commit(writes, Synced)
         }
         1 => applying::log(index, &entry),
-        2 => applying::apply(&[(index, entry)], true),
+        2 => applying::apply(&[(index, entry)]),
         FILLING => {
             // Removing long names that don't exist fills the WAL index, and leaves the tables small.
             writes.extend((0..80).map(|at| write(key(at).with_sort_key(&[1; 5_000]), None)));
