@@ -141,7 +141,7 @@ impl Verdict {
     }
 
     /// The verdict on the text of a Redis error.
-    pub fn of_redis_error(line: &[u8]) -> Self {
+    pub(crate) fn of_redis_error(line: &[u8]) -> Self {
         match line.split(|byte| *byte == b' ').next().unwrap_or_default() {
             b"UNKNOWN" => Self::Unknown,
             b"BUSY" | b"OOM" if quotas::is_named_in(line) => Self::Refused,

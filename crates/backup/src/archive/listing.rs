@@ -78,7 +78,7 @@ impl Listing {
     ///
     /// # Errors
     /// The target has no such backup, or several clusters have that ID.
-    pub fn find_for(&self, id: &str, cluster: &Cluster) -> Result<ListedBackup> {
+    pub(crate) fn find_for(&self, id: &str, cluster: &Cluster) -> Result<ListedBackup> {
         let last_good = if id == "latest" {
             cluster.backups().last_good.as_ref()
         } else {

@@ -12,8 +12,8 @@ use crate::access::{DEFAULT_USER, Grant, Secret};
 
 /// These bounds keep a snapshot of the cluster state within one frame.
 pub const USERS_MAX: usize = 1_024;
-pub const KEYS_PER_USER_MAX: usize = 4;
-pub const GRANTS_PER_USER_MAX: usize = 64;
+pub(crate) const KEYS_PER_USER_MAX: usize = 4;
+pub(crate) const GRANTS_PER_USER_MAX: usize = 64;
 const SECRET_BYTES_MAX: usize = 1_024;
 /// A certificate or a private key of P-256 takes less than a kibibyte.
 const AUTHORITY_BYTES_MAX: usize = 8 << 10;

@@ -91,7 +91,7 @@ pub const STEP_RECORDS_MAX: u32 = 512;
 /// The most updates in a chain.
 pub const CHAIN_STEPS_MAX: usize = 32;
 /// The most bytes of values and fields that a chain brings.
-pub const CHAIN_BYTES_MAX: usize = 16 << 10;
+pub(crate) const CHAIN_BYTES_MAX: usize = 16 << 10;
 /// The most bytes of a program's code, and of its reply.
 pub const PROGRAM_BYTES_MAX: usize = 8 << 20;
 /// The programs of one commit may work for about so many microseconds. They can't pause.

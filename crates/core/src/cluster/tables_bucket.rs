@@ -36,7 +36,7 @@ impl Cluster {
     /// The command that lets the unsplit tables' bucket split by its size, if it can now and has other nodes to spread
     /// to.
     #[must_use]
-    pub fn to_split_tables_bucket(&self) -> Option<Command> {
+    pub(crate) fn to_split_tables_bucket(&self) -> Option<Command> {
         let (old, _) = self.buckets.get(&TABLES_BUCKET_ID).filter(|(old, _)| old.groups == 0)?;
         let new = Bucket {
             groups: 1,

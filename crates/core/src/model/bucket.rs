@@ -226,7 +226,7 @@ impl Bucket {
 
     /// True if the bucket has a quota that came with release 0.5.0.
     #[must_use]
-    pub fn has_new_quota(&self) -> bool {
+    pub(crate) fn has_new_quota(&self) -> bool {
         let had_no_size = self.mode == Mode::Available || self.api == Api::Etcd;
         self.requests_max > 0 || !self.table_quotas.is_empty() || (had_no_size && self.size.bytes_max > 0)
     }

@@ -349,7 +349,7 @@ pub struct WriteRecords {
 }
 
 /// A read with this attempt number is answered from hints, even by a replica. No other read has it.
-pub const HINTS_ATTEMPT: u16 = 2;
+pub(crate) const HINTS_ATTEMPT: u16 = 2;
 
 /// A replica's answer to a write.
 #[derive(Clone, PartialEq, Debug)]

@@ -238,7 +238,7 @@ impl Background {
     }
 
     /// Reports how many records a kind of work has left. An estimate will do.
-    pub fn set_backlog(&mut self, work: Work, records: u64) {
+    pub(crate) fn set_backlog(&mut self, work: Work, records: u64) {
         self.trends[work as usize].set(records);
     }
 

@@ -21,7 +21,7 @@ pub struct Try<'a> {
 
 impl<'a> Try<'a> {
     /// The number of an attempt that may be the first or any later one.
-    pub const UNCOUNTED: u32 = u32::MAX;
+    pub(crate) const UNCOUNTED: u32 = u32::MAX;
 
     /// `None` unless the headers have both the id and the number: without a number, a retry looks like a new request
     /// with a repeated id.

@@ -116,7 +116,7 @@ impl<'a> Signature<'a> {
 
     /// The request in the form that is hashed. `body_hash` is the SHA-256 of the body as it was sent, in hex.
     #[must_use]
-    pub fn canonical_request(&self, query: &str, headers: &HeaderMap, body_hash: &str) -> Vec<u8> {
+    pub(crate) fn canonical_request(&self, query: &str, headers: &HeaderMap, body_hash: &str) -> Vec<u8> {
         self.request_with_host(query, headers, body_hash, None)
     }
 

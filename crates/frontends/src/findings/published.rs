@@ -75,7 +75,7 @@ impl Published {
 
     /// True if backups are not made, or the last one may not restore.
     #[must_use]
-    pub fn do_backups_fail(&self) -> bool {
+    pub(crate) fn do_backups_fail(&self) -> bool {
         self.has_any(&[
             &table::BACKUP_FAILED,
             &table::BACKUP_OVERDUE,

@@ -17,7 +17,7 @@ pub enum Unit {
 
 impl Unit {
     /// The unit that a field's name has as one of its words, as in `limits.idle_seconds_max`.
-    pub fn in_name(field: &str) -> Option<Self> {
+    pub(crate) fn in_name(field: &str) -> Option<Self> {
         field.split(['.', '_']).find_map(|word| match word {
             "ms" => Some(Self::Milliseconds),
             "seconds" => Some(Self::Seconds),

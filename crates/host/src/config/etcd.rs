@@ -60,7 +60,7 @@ pub(super) fn is_port(value: &toml::Value) -> bool {
 
 impl Config {
     /// The address at which the node listens for a port of `etcd.ports`.
-    pub fn etcd_address(&self, port: &EtcdPort) -> String {
+    pub(crate) fn etcd_address(&self, port: &EtcdPort) -> String {
         join_host(&self.host, port.port)
     }
 

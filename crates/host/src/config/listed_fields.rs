@@ -5,7 +5,7 @@ use torc_core::model::bucket::Eviction;
 
 use super::fields::{CAPACITY, Field, Kind, PORT, field};
 
-pub const LISTED_FIELDS: &[Field] = &[
+pub(crate) const LISTED_FIELDS: &[Field] = &[
     field("members.name", Kind::Text, "", "The node's name"),
     field(
         "members.host",

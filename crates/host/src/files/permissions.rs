@@ -86,7 +86,7 @@ pub fn advice_for_secret(path: &Path) -> Option<String> {
     ))
 }
 
-pub fn rights_of(file: &Metadata) -> String {
+pub(crate) fn rights_of(file: &Metadata) -> String {
     let owner = Account::owning(file).map_or_else(|| "root".into(), |owner| format!("uid {}", owner.uid));
     format!("belongs to {owner}, with mode {:04o}", file.mode() & 0o7777)
 }

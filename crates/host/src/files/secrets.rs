@@ -80,7 +80,7 @@ pub fn read_text(path: &Path) -> anyhow::Result<Secret> {
 ///
 /// # Errors
 /// It can't be read, or holds none. The caller names the file.
-pub fn read_lines(path: &Path) -> anyhow::Result<Vec<(usize, Secret)>> {
+pub(crate) fn read_lines(path: &Path) -> anyhow::Result<Vec<(usize, Secret)>> {
     let lines = read_lines_if_any(path)?;
     ensure!(!lines.is_empty(), "it is empty, but for lines that begin with `#`");
     Ok(lines)

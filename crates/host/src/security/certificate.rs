@@ -108,7 +108,7 @@ impl ClientCertificate {
 
 /// The finding about a certificate that is invalid at `now`, or expires within a week. In its text, `subject` names the
 /// certificate, and `side` those who verify it: "clients" or "peers".
-pub fn check_validity(certificate: &CertificateDer<'_>, subject: &str, side: &str, now: u64) -> Option<Finding> {
+pub(crate) fn check_validity(certificate: &CertificateDer<'_>, subject: &str, side: &str, now: u64) -> Option<Finding> {
     let day = |seconds: u64| rfc3339(Wall(seconds * 1_000));
     let invalid = |why: &str| table::CERTIFICATE_INVALID.found(format!("{subject} {why}, and {side} refuse it"));
     let finding = match (tls::flaw(certificate, now), tls::expiry(certificate)) {

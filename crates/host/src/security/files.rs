@@ -188,7 +188,7 @@ impl Files {
 }
 
 /// The files of secrets that everybody can read.
-pub fn exposures(config: &Config) -> Vec<Finding> {
+pub(crate) fn exposures(config: &Config) -> Vec<Finding> {
     let files = [
         &config.token_file,
         &config.password_file,

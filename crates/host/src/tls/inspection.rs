@@ -48,7 +48,7 @@ pub fn expiry(certificate: &CertificateDer<'_>) -> Option<u64> {
 }
 
 /// True if a client that calls a server by this name takes the certificate for it. `*.zone` stands for any name there.
-pub fn is_valid_for(certificate: &CertificateDer<'_>, name: &str) -> bool {
+pub(crate) fn is_valid_for(certificate: &CertificateDer<'_>, name: &str) -> bool {
     let name = name.replace('*', "any");
     let parsed = ParsedCertificate::try_from(certificate);
     let both = ServerName::try_from(&*name).ok().zip(parsed.ok());

@@ -37,7 +37,7 @@ impl Realm {
     ///
     /// # Errors
     /// The system has no randomness.
-    pub fn of_tokens(tokens: &[Token], kept: Option<Arc<CertifiedKey>>) -> anyhow::Result<Self> {
+    pub(crate) fn of_tokens(tokens: &[Token], kept: Option<Arc<CertifiedKey>>) -> anyhow::Result<Self> {
         let mut roots = RootCertStore::empty();
         for token in tokens {
             roots.add(token.authority()?)?;
@@ -53,7 +53,7 @@ impl Realm {
     ///
     /// # Errors
     /// Which file is wrong, and how. That includes a certificate which this node would itself refuse.
-    pub fn of_files(name: &str, ca: &Path, certificate: &Path, key: &Path) -> anyhow::Result<Self> {
+    pub(crate) fn of_files(name: &str, ca: &Path, certificate: &Path, key: &Path) -> anyhow::Result<Self> {
         let roots = pem::roots(pem::read("tls.peer_ca_file", ca)?.expose());
         let roots = roots.with_context(|| format!("`tls.peer_ca_file` ({})", ca.display()))?;
         let own = pem::certified_key(("tls.peer_cert_file", certificate), ("tls.peer_key_file", key))?;

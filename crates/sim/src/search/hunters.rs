@@ -38,7 +38,7 @@ pub type Check = Box<dyn Fn(u64) -> Option<Violation> + Sync>;
 
 /// Every bug that the simulator hunts, with its checks. Panics if a row names a hunter that does not exist.
 #[must_use]
-pub fn hunted_bugs() -> Vec<(Bug, Vec<Check>)> {
+pub(crate) fn hunted_bugs() -> Vec<(Bug, Vec<Check>)> {
     let mut bugs = resolve(torc_core::base::mutants::Mutant::ROWS, Bug::Core);
     bugs.extend(resolve(torc_txn::mutants::Mutant::ROWS, Bug::Txn));
     bugs.extend(resolve(torc_dynamodb::mutants::Mutant::ROWS, Bug::DynamoDb));

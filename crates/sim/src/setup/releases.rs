@@ -18,10 +18,10 @@ pub struct ReleasePlan {
 }
 
 impl ReleasePlan {
-    pub const PRESENT: Self = Self::staying_at(features::ALL);
+    pub(crate) const PRESENT: Self = Self::staying_at(features::ALL);
 
     #[must_use]
-    pub const fn staying_at(first_features: u64) -> Self {
+    pub(crate) const fn staying_at(first_features: u64) -> Self {
         Self {
             first_features,
             upgrade_at_us: None,

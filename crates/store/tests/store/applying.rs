@@ -58,7 +58,6 @@ pub fn apply(entries: &[(u64, Bytes)]) -> StoreOp {
         bucket: BUCKET,
         entries: entries.into(),
         records: entries.iter().flat_map(|(_, data)| records::changes_in(data)).count() as u64,
-        may_refer: true,
     })
 }
 

@@ -25,7 +25,7 @@ use crate::model::bucket::{Bucket, Databases};
 pub use schedule::Schedule;
 
 /// These bounds keep a snapshot of the cluster state within one frame.
-pub const PLAN_BYTES_MAX: usize = 4 << 20;
+pub(crate) const PLAN_BYTES_MAX: usize = 4 << 20;
 pub const TEXT_BYTES_MAX: usize = 8 << 10;
 /// The error of a job that an operator has called off.
 pub const CANCELLED: &str = "it was cancelled";

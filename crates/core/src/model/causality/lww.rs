@@ -162,7 +162,7 @@ impl LwwRecord {
 
     /// True if the record is a string, a counter, a field or a member, and not just a tombstone or a head.
     #[must_use]
-    pub fn has_content(&self) -> bool {
+    pub(crate) fn has_content(&self) -> bool {
         matches!(self.payload, Payload::Value(_) | Payload::Member) || self.is_counter()
     }
 
@@ -228,7 +228,7 @@ impl LwwRecord {
     /// Lowers impossibly high clocks, which forged contexts can cause, to where writes can follow: nothing could be
     /// written above such a record, or be visible after such a clear. Request ids stamped at such clocks are forgotten.
     #[must_use]
-    pub fn healed(mut self) -> Self {
+    pub(crate) fn healed(mut self) -> Self {
         if self.observed.is_some() && self.highest() >= Hlc::IMPOSSIBLE {
             return self.by_timestamps().healed();
         }

@@ -42,7 +42,7 @@ impl Observed {
     }
 
     /// The writes of all shares and writers.
-    pub fn all_writes(&self) -> impl Iterator<Item = &Writes> {
+    pub(crate) fn all_writes(&self) -> impl Iterator<Item = &Writes> {
         let of_shares = self.shares.iter().map(|share| &share.1);
         of_shares.chain(self.writers.iter().map(|writer| &writer.1))
     }
@@ -186,7 +186,7 @@ impl LwwRecord {
     }
 
     /// The writes in this field that follow the writers of its head: the node and the clock of each.
-    pub fn observed_writes(&self) -> impl Iterator<Item = (NodeId, Hlc)> {
+    pub(crate) fn observed_writes(&self) -> impl Iterator<Item = (NodeId, Hlc)> {
         let value = (self.timestamp.dot.actor.node, self.timestamp.hlc);
         let shares = self.observed_shares().iter();
         let steps = shares.map(|(began, writes)| (began.dot.actor.node, writes.written.clock));

@@ -205,7 +205,7 @@ impl RequestRecords {
 
     /// Drops all request records if one has an impossibly high order: no new request record could be put above it.
     #[must_use]
-    pub fn healed(self) -> Self {
+    pub(crate) fn healed(self) -> Self {
         let last = self.as_slice().last().map(|request| request.order);
         let is_possible = last.max(self.replaced().last().map(|old| old.order)) < Some(Hlc::IMPOSSIBLE);
         if is_possible { self } else { Self::new() }

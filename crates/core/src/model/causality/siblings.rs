@@ -127,7 +127,7 @@ impl SiblingsRecord {
     /// Extends the context to cover every sibling. A forged import can leave one that no context covers, and that no
     /// put could replace.
     #[must_use]
-    pub fn healed(mut self) -> Self {
+    pub(crate) fn healed(mut self) -> Self {
         for (dot, _) in &self.siblings {
             self.seen.insert(*dot);
         }

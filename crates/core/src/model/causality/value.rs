@@ -38,7 +38,7 @@ pub enum Payload {
 impl Payload {
     /// True for the head of a hash or a set.
     #[must_use]
-    pub fn is_collection(&self) -> bool {
+    pub(crate) fn is_collection(&self) -> bool {
         matches!(self, Self::HashHead | Self::SetHead)
     }
 

@@ -26,7 +26,7 @@ pub(crate) fn shown_field<'a>(
 
 /// The clock up to which the fields under this head are gone, apart from those that follow observed removes.
 #[must_use]
-pub fn fields_cleared_at(head: Option<&LwwRecord>, cleared_at: Hlc) -> Hlc {
+pub(crate) fn fields_cleared_at(head: Option<&LwwRecord>, cleared_at: Hlc) -> Hlc {
     head.map_or(cleared_at, |head| head.cleared_at.max(cleared_at))
 }
 
