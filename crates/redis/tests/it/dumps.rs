@@ -84,6 +84,23 @@ fn import(memory: &mut Memory, file: &[u8]) -> Result<Vec<String>, Damage> {
     Ok(foreign)
 }
 
+pub fn export_into(source: &mut Memory, target: &mut Memory) {
+    let mut words = vec![Bytes::from("TORC.EXPORT"), "9".into()];
+    while let Reply::Array(page) = source.run(&words)
+        && let [next, Reply::Array(items)] = &page[..]
+    {
+        for item in items {
+            let Reply::Array(pair) = item else { panic!("no pair") };
+            let [Reply::Bulk(key), Reply::Bulk(piece)] = &pair[..] else {
+                panic!("no piece")
+            };
+            assert_eq!(target.run(&[&b"TORC.IMPORT"[..], key, piece]), Reply::Integer(1));
+        }
+        let Reply::Bulk(next) = next else { break };
+        words.splice(2.., [next.clone()]);
+    }
+}
+
 #[test]
 #[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
 fn every_type_comes_back_from_a_dump_from_a_file_and_from_an_export() {
@@ -94,20 +111,7 @@ fn every_type_comes_back_from_a_dump_from_a_file_and_from_an_export() {
             assert_eq!(restore(&mut restored, key, &dump(&mut old, key)), "OK");
         }
         assert_eq!(import(&mut loaded, &file(&mut old)).unwrap(), [r#"3 b"doc" ReJSON-RL"#]);
-        let mut words = vec![Bytes::from("TORC.EXPORT"), "9".into()];
-        while let Reply::Array(page) = old.run(&words)
-            && let [next, Reply::Array(items)] = &page[..]
-        {
-            for item in items {
-                let Reply::Array(pair) = item else { panic!("no pair") };
-                let [Reply::Bulk(key), Reply::Bulk(piece)] = &pair[..] else {
-                    panic!("no piece")
-                };
-                assert_eq!(imported.run(&[&b"TORC.IMPORT"[..], key, piece]), Reply::Integer(1));
-            }
-            let Reply::Bulk(next) = next else { break };
-            words.splice(2.., [next.clone()]);
-        }
+        export_into(&mut old, &mut imported);
         let all = |memory: &mut Memory| Vec::from_iter(READS.split("; ").map(|read| ask(memory, read)));
         for mut new in [restored, loaded, imported] {
             assert!(all(&mut new) == all(&mut old), "{count} elements");

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use torc_redis::{Memory, Reply};
 use torc_txn::codec::Reader;
 
+use crate::dumps::export_into;
 use crate::lines::{ask, pipeline, records_in, tell};
 use crate::trims::{assert_nothing_is_left, member, zadd};
 
@@ -104,8 +105,12 @@ fn dumps_and_exports_are_the_same_from_either_form() {
         &mut rows,
         &format!("RPUSH l {}", Vec::from_iter((300..600).map(member)).join(" ")),
     );
-    for command in [["DUMP", "k"], ["DUMP", "l"], ["TORC.EXPORT", "10"]] {
-        assert!(old.run(&command) == rows.run(&command), "{command:?}");
+    // The two buckets have different histories, so compare what an export imports, and not its bytes.
+    let mut imported = Memory::new(None);
+    export_into(&mut old, &mut imported);
+    for key in ["k", "l"] {
+        let [old, rows, imported] = [&mut old, &mut rows, &mut imported].map(|memory| memory.run(&["DUMP", key]));
+        assert!(old == rows && imported == rows, "{key}");
     }
 }
 
