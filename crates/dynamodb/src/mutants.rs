@@ -46,15 +46,6 @@ torc_txn::planted_bugs! {
     RepairKeepsOrphans: UnitTest,
 }
 
-impl Mutant {
-    /// The bugs that need no split bucket.
-    pub const ALL: &[Self] = &GENERAL;
-    /// The bugs that need a bucket that is split over several groups.
-    pub const OF_SPLIT_POOL: &[Self] = &OF_SPLIT_BUCKETS;
-    /// The bugs that need a rescue.
-    pub const OF_RESCUES: &[Self] = &OF_RESCUES;
-}
-
 #[cfg(feature = "mutants")]
 thread_local! {
     /// The bug that is turned on for this thread.

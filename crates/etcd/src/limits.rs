@@ -11,7 +11,7 @@ pub const TXN_OPERATIONS_MAX: usize = 10_000;
 /// How deep transactions nest. Each level takes stack, at the client's thread and at the leader.
 pub const TXN_DEPTH_MAX: usize = 32;
 /// The values in a JSON request: enough for the longest `Txn`. Each takes far more memory than its text.
-pub const JSON_VALUES_MAX: usize = 20 * TXN_OPERATIONS_MAX;
+pub(crate) const JSON_VALUES_MAX: usize = 20 * TXN_OPERATIONS_MAX;
 
 /// etcd raises a shorter TTL to this, so that a lease outlasts an election.
 pub(crate) const LEASE_SECONDS_MIN: i64 = 2;

@@ -24,11 +24,6 @@ torc_txn::planted_bugs! {
     KeyStaysAttached: Run("etcd"),
 }
 
-impl Mutant {
-    /// All bugs of this crate.
-    pub const ALL: &[Self] = &GENERAL;
-}
-
 #[cfg(feature = "mutants")]
 thread_local! {
     /// The bug that is turned on for this thread.

@@ -176,15 +176,6 @@ planted_bugs! {
     FeedBeginsAboveBackup: UnitTest,
 }
 
-impl Mutant {
-    /// The bugs that need no split bucket.
-    pub const ALL: [Self; GENERAL.len()] = GENERAL;
-    /// The bugs in the trimming of sorted sets.
-    pub const OF_TRIMS: [Self; OF_TRIMS.len()] = OF_TRIMS;
-    /// The bugs that need a bucket that is split over several groups.
-    pub const OF_SPLIT_BUCKETS: [Self; OF_SPLIT_BUCKETS.len()] = OF_SPLIT_BUCKETS;
-}
-
 #[cfg(any(test, feature = "mutants"))]
 thread_local! {
     /// The bug that is turned on for this thread.

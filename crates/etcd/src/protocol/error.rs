@@ -68,15 +68,15 @@ impl Code {
 }
 
 impl Error {
-    pub const EMPTY_KEY: Self = Self::fixed(Code::InvalidArgument, "etcdserver: key is not provided");
-    pub const KEY_NOT_FOUND: Self = Self::fixed(Code::InvalidArgument, "etcdserver: key not found");
-    pub const VALUE_PROVIDED: Self = Self::fixed(Code::InvalidArgument, "etcdserver: value is provided");
-    pub const LEASE_PROVIDED: Self = Self::fixed(Code::InvalidArgument, "etcdserver: lease is provided");
+    pub(crate) const EMPTY_KEY: Self = Self::fixed(Code::InvalidArgument, "etcdserver: key is not provided");
+    pub(crate) const KEY_NOT_FOUND: Self = Self::fixed(Code::InvalidArgument, "etcdserver: key not found");
+    pub(crate) const VALUE_PROVIDED: Self = Self::fixed(Code::InvalidArgument, "etcdserver: value is provided");
+    pub(crate) const LEASE_PROVIDED: Self = Self::fixed(Code::InvalidArgument, "etcdserver: lease is provided");
     pub const TOO_MANY_OPERATIONS: Self =
         Self::fixed(Code::InvalidArgument, "etcdserver: too many operations in txn request");
     pub const DUPLICATE_KEY: Self =
         Self::fixed(Code::InvalidArgument, "etcdserver: duplicate key given in txn request");
-    pub const INVALID_SORT: Self = Self::fixed(Code::InvalidArgument, "etcdserver: invalid sort option");
+    pub(crate) const INVALID_SORT: Self = Self::fixed(Code::InvalidArgument, "etcdserver: invalid sort option");
     pub const TOO_LARGE: Self = Self::fixed(Code::InvalidArgument, "etcdserver: request is too large");
     pub const COMPACTED: Self = Self::fixed(
         Code::OutOfRange,
@@ -89,8 +89,8 @@ impl Error {
     pub const NO_SPACE: Self = Self::fixed(Code::ResourceExhausted, "etcdserver: mvcc: database space exceeded");
     pub const TOO_MANY_REQUESTS: Self = Self::fixed(Code::ResourceExhausted, "etcdserver: too many requests");
     pub const LEASE_NOT_FOUND: Self = Self::fixed(Code::NotFound, "etcdserver: requested lease not found");
-    pub const LEASE_EXISTS: Self = Self::fixed(Code::FailedPrecondition, "etcdserver: lease already exists");
-    pub const TTL_TOO_LARGE: Self = Self::fixed(Code::OutOfRange, "etcdserver: too large lease TTL");
+    pub(crate) const LEASE_EXISTS: Self = Self::fixed(Code::FailedPrecondition, "etcdserver: lease already exists");
+    pub(crate) const TTL_TOO_LARGE: Self = Self::fixed(Code::OutOfRange, "etcdserver: too large lease TTL");
     pub const NO_LEADER: Self = Self::fixed(Code::Unavailable, "etcdserver: no leader");
     pub const STOPPED: Self = Self::fixed(Code::Unavailable, "etcdserver: server stopped");
     /// The request may have taken effect, and may still do so.
@@ -104,7 +104,7 @@ impl Error {
     pub const LOCK_EXPIRED: Self = Self::fixed(Code::Unknown, "mutex: session is expired");
     pub const NOT_ELECTED: Self = Self::fixed(Code::Unknown, "election: not leader");
     pub const NOBODY_ELECTED: Self = Self::fixed(Code::Unknown, "election: no leader");
-    pub const NO_LEADER_KEY: Self = Self::fixed(Code::Unknown, r#""leader" field must be provided"#);
+    pub(crate) const NO_LEADER_KEY: Self = Self::fixed(Code::Unknown, r#""leader" field must be provided"#);
     pub const NO_USER: Self = Self::fixed(Code::InvalidArgument, "etcdserver: user name is empty");
     pub const WRONG_PASSWORD: Self = Self::fixed(
         Code::InvalidArgument,

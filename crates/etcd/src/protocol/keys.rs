@@ -28,11 +28,11 @@ impl KeyRange {
         Self { start, end }
     }
 
-    pub fn is_single(&self) -> bool {
+    pub(crate) fn is_single(&self) -> bool {
         self.end.is_empty()
     }
 
-    pub fn is_endless(&self) -> bool {
+    pub(crate) fn is_endless(&self) -> bool {
         self.end == NO_END
     }
 

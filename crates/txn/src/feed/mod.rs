@@ -18,7 +18,7 @@ pub(crate) mod watcher;
 pub use crate::model::feed::calls::{BackupPoint, Call, Checkpoint, Opening, RAISED_MAX, Refusal};
 pub use crate::model::feed::entries::{Written, put_write, take_write, writes_in};
 pub use crate::model::feed::moment::Moment;
-pub use crate::model::feed::records::{Position, Record, Records, TOPIC_KEPT_MS, Topic, TopicState};
+pub use crate::model::feed::records::{Position, Record, Records, Topic, TopicState};
 pub use crate::model::job::FEED_LANGUAGE;
 pub use crate::model::page::Write;
 pub use copier::{Copied, Copier};

@@ -85,7 +85,7 @@ impl fmt::Display for SlotRange {
 
 /// A set of slots, as ascending ranges that don't touch.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SlotSet(Vec<SlotRange>);
+pub(crate) struct SlotSet(Vec<SlotRange>);
 
 impl SlotSet {
     pub(crate) fn ranges(&self) -> &[SlotRange] {

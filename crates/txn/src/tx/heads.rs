@@ -37,7 +37,7 @@ impl Heads {
 
     /// Makes the records fit only for [`Tx::meet_front`], so that long strings are not read.
     #[must_use]
-    pub fn of_fronts(mut self) -> Self {
+    pub(crate) fn of_fronts(mut self) -> Self {
         self.walk.needs_only_fronts = true;
         self
     }

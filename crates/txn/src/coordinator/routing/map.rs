@@ -78,7 +78,7 @@ impl Map {
     }
 
     #[inline]
-    pub fn group_of(&self, slot: u16) -> GroupNumber {
+    pub(crate) fn group_of(&self, slot: u16) -> GroupNumber {
         self.groups[self.groups.partition_point(|group| group.first_slot <= slot) - 1].number
     }
 

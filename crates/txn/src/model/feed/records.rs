@@ -15,7 +15,7 @@ const VERSION: u8 = 1;
 /// The signal that wakes the feed's readers. Its first byte is the number of no [`Kind`](crate::Kind).
 pub(crate) const FEED_SIGNAL: Bytes = Bytes::from_static(&[0xfe]);
 /// How long the records of a language's topics are kept, in milliseconds.
-pub const TOPIC_KEPT_MS: u64 = 24 * 3_600_000;
+pub(crate) const TOPIC_KEPT_MS: u64 = 24 * 3_600_000;
 /// A page of records ends once it has this many bytes.
 pub(crate) const PAGE_BYTES: usize = 1 << 20;
 
