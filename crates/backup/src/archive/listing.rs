@@ -74,19 +74,6 @@ impl Listing {
         all
     }
 
-    /// Finds a backup by its ID for a running cluster, for which `latest` means its last good backup.
-    ///
-    /// # Errors
-    /// The target has no such backup, or several clusters have that ID.
-    pub(crate) fn find_for(&self, id: &str, cluster: &Cluster) -> Result<ListedBackup> {
-        let last_good = if id == "latest" {
-            cluster.backups().last_good.as_ref()
-        } else {
-            None
-        };
-        self.find(last_good.map_or(id, |(id, _)| id), Some(&folder_of(cluster)))
-    }
-
     /// Finds a backup by its ID. `latest` means the newest verified backup of the cluster with the id `cluster`.
     ///
     /// # Errors

@@ -15,7 +15,4 @@ pub use grant::{BadGrant, Grant, Names, TABLE_PREFIX};
 pub use keyring::{Credential, DEFAULT_USER, Identity, Keyring};
 pub use rights::{Denied, Need, Permit, Rights, allows, is_sentinel_channel};
 pub use secret::Secret;
-pub use users::{
-    Access, Authority, Change, GRANTS_PER_USER_MAX, KEYS_PER_USER_MAX, Key, KeyHash, KeyId, Refusal, USERS_MAX, User,
-    is_user_name,
-};
+pub use users::{Access, Authority, Change, Key, KeyHash, KeyId, Refusal, USERS_MAX, User, is_user_name};

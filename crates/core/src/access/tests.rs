@@ -139,7 +139,9 @@ fn a_change_that_can_not_be_made_says_why() {
         add: Vec::new(),
         remove: grants(&[text]),
     };
-    let many: Vec<String> = (0..=GRANTS_PER_USER_MAX).map(|at| format!("read:b{at}")).collect();
+    let many: Vec<String> = (0..=super::users::GRANTS_PER_USER_MAX)
+        .map(|at| format!("read:b{at}"))
+        .collect();
     let many: Vec<&str> = many.iter().map(String::as_str).collect();
     for (change, why) in [
         (create("shop", &[], 2), Refusal::UserExists),

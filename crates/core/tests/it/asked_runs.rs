@@ -370,7 +370,7 @@ fn paused_tombstone_gc_collects_a_deleted_hash_with_its_head() {
 #[ignore = "takes seconds: cargo xtask ci tests"]
 fn paused_tombstone_gc_walks_only_as_often_as_a_requested_run_needs() {
     // A second walk finds the tombstone once it is old enough.
-    let mut cluster = Cluster::with_buckets(1, 16, Bucket::initial());
+    let mut cluster = Cluster::of_release(features::ALL, 1, 16);
     let node = cluster.names[0];
     cluster.nodes.get_mut(&node).expect("one").set_gc_grace_ms(700_000);
     pause(&mut cluster, Work::TombstoneGc);

@@ -1,6 +1,5 @@
 //! The time that transfers have left, as a node and its peers tell it.
 
-use torc_core::base::features;
 use torc_core::base::id::NodeId;
 use torc_core::gossip::member::Usage;
 use torc_core::protocol::work::{PaceChange, Work};

@@ -1,7 +1,6 @@
 //! The commands of a burst share their commits and their messages, in the form that all members can read.
 
 use bytes::Bytes;
-use torc_core::base::features;
 use torc_core::base::id::{BucketId, RequestId};
 use torc_core::model::bucket::{Bucket, Conflict, Durability};
 use torc_core::model::command::{Command, Options, UpdateKey, ViewKey};
@@ -11,7 +10,7 @@ use torc_core::model::quorum::QuorumSize;
 use torc_core::protocol::effect::Input;
 use torc_core::protocol::message::Message;
 
-use crate::cluster::{Cluster, DEFAULT, REDIS, get, items, put, target};
+use crate::cluster::{Cluster, DEFAULT, REDIS, items, put, target};
 
 const KEYS: usize = 40;
 

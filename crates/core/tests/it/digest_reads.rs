@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use torc_core::base::features;
 use torc_core::base::id::{BucketId, NodeId};
 use torc_core::base::limits::{STEP_RECORDS_MAX, SUMMARY_RECORDS_MAX};
 use torc_core::base::random::Random;

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use torc_core::base::features;
 use torc_core::base::id::NodeId;
 use torc_core::base::random::Random;
 use torc_core::base::time::Wall;

@@ -1,6 +1,5 @@
 //! Imports of many records with one command.
 
-use torc_core::base::features;
 use torc_core::base::id::BucketId;
 use torc_core::model::bucket::{Bucket, Conflict};
 use torc_core::model::causality::Record;

@@ -1,14 +1,11 @@
 //! Tombstone GC keeps up with steady deaths, and reads nothing where it expects none.
 
 use bytes::Bytes;
-use torc_core::base::features;
 use torc_core::base::id::BucketId;
 use torc_core::model::causality::{Record, Value};
 use torc_core::model::command::{Command, Import, Options, Put, PutAction, PutContext, Ttl, UpdateKey};
 use torc_core::model::keyspace::Update;
 use torc_core::model::outcome::Outcome;
-use torc_core::protocol::message::Message;
-use torc_core::protocol::tombstone_gc::GcMessage;
 use torc_core::protocol::work::Work;
 
 use crate::cluster::{Cluster, DEFAULT, PAUSE, REDIS, RESUME, RUN, delete, target};

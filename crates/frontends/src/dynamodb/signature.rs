@@ -114,14 +114,8 @@ impl<'a> Signature<'a> {
         })
     }
 
-    /// The request in the form that is hashed. `body_hash` is the SHA-256 of the body as it was sent, in hex.
-    #[must_use]
-    pub(crate) fn canonical_request(&self, query: &str, headers: &HeaderMap, body_hash: &str) -> Vec<u8> {
-        self.request_with_host(query, headers, body_hash, None)
-    }
-
-    /// The forms of the request that a client may have signed, the [standard one](Self::canonical_request) first. Some
-    /// clients sign the host without the port that their `Host` has, which does not show at AWS's port 443.
+    /// The forms of the request that a client may have signed, the standard one first. Some clients sign
+    /// the host without the port that their `Host` has, which does not show at AWS's port 443.
     ///
     /// These forms let nobody do more with a captured request: a node serves any `Host`, so the request could as well
     /// be sent again with the one that was signed.

@@ -146,7 +146,9 @@ fn the_canonical_request_sorts_the_query_and_joins_and_trims_headers() {
     ]);
     let request = Signature::read(&all, NOW)
         .expect("it is valid")
-        .canonical_request("b&a=1", &all, "HASH");
+        .canonical_requests("b&a=1", &all, "HASH")
+        .next()
+        .expect("the standard form");
     let expected = "POST\n/\na=1&b=\nhost:a b,c\nx-amz-date:20260101T000000Z\nx-amz-target:x\n\n\
         host;x-amz-date;x-amz-target\nHASH";
     assert_eq!(String::from_utf8_lossy(&request), expected);

@@ -45,6 +45,7 @@ impl Config {
             memory_bytes_max: self.memory_max.0,
             sync_interval: Duration::from_millis(self.sync_interval_ms),
             free_space_bytes_min: self.free_space_min.0,
+            ..StoreOptions::default()
         }
     }
 

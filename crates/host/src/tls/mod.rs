@@ -15,7 +15,8 @@ use rustls::crypto::CryptoProvider;
 
 use crate::files::secrets;
 pub use errors::{is_authority_as_server, tls_error, why_client_failed, why_link_failed};
-pub use inspection::{Flaw, expiry, flaw, is_valid_for};
+pub(crate) use inspection::is_valid_for;
+pub use inspection::{Flaw, expiry, flaw};
 
 /// The end of the year 9999, in seconds since 1970: the last moment that a certificate can name.
 const END_OF_TIME: u64 = 253_402_300_799;

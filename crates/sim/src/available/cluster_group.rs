@@ -3,13 +3,11 @@
 //! reach every node, and all must know the same cluster. No node may forget a decision that it has exposed, since it
 //! may have acted on it.
 
-use torc_core::base::features;
 use torc_core::cluster::{Cluster, Command, Member};
 use torc_core::protocol::effect::Input;
 
 use crate::available::AvailableRun;
 use crate::checkers::Violation;
-use crate::excuses::Excuse;
 use crate::world::membership::Standing;
 
 /// How long it may take until everybody knows a decision, in microseconds: an election, all voters, and some polls.

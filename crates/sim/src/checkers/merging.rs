@@ -45,8 +45,6 @@ pub(crate) struct KeyChecker<'a> {
     coverage: &'a Coverage,
     /// When a copy of one of the key's records was last lost, in microseconds.
     lost_at_us: Option<u64>,
-    /// A copy of the head was lost, so an expiry that it had replaced may be back.
-    has_lost_head: bool,
     now_us: u64,
 }
 
@@ -67,7 +65,6 @@ impl<'a> KeyChecker<'a> {
             clock_error_ms: world.setup.skew_ms_max + if has_jumps { JUMP_MS_MAX } else { DRIFT_MS_MAX },
             coverage: &world.coverage,
             lost_at_us: history.keys[key].lost_at_us,
-            has_lost_head: head.lost_at_us.is_some(),
             now_us: world.now_us,
         }
     }
@@ -78,7 +75,6 @@ impl<'a> KeyChecker<'a> {
         self.judge(cell, read, shown)?;
         let without_losses = Self {
             lost_at_us: None,
-            has_lost_head: false,
             ..*self
         };
         if self.lost_at_us.is_some() && without_losses.judge(cell, read, shown).is_err() {

@@ -2,7 +2,6 @@
 //! acknowledgements, a read of the fewest replicas or from the cache, and a comparison.
 
 use bytes::Bytes;
-use torc_core::base::features;
 use torc_core::base::id::BucketId;
 use torc_core::model::bucket::{Bucket, Conflict};
 use torc_core::model::causality::Value;
@@ -12,7 +11,6 @@ use torc_core::model::outcome::Outcome;
 use torc_core::model::quorum::QuorumSize;
 
 use crate::scenarios::fixture::{BUCKET, Fixture};
-use crate::setup::releases::ReleasePlan;
 use crate::world::disk::SyncMode;
 
 const BEHIND: usize = 0;

@@ -1,6 +1,5 @@
 //! Scenarios of chains: several updates of one key, of which the first so many run with one read and one commit.
 
-use torc_core::base::features;
 use torc_core::base::id::BucketId;
 use torc_core::model::bucket::{Bucket, Conflict};
 use torc_core::model::keyspace::{Steps, Update};

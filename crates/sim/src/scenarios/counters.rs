@@ -1,7 +1,6 @@
 //! Scenarios of counters that merge. A *share* is what one coordinator has added to a counter, and a *fold* replaces
 //! several old shares by their sum.
 
-use torc_core::base::features;
 use torc_core::base::id::BucketId;
 use torc_core::model::bucket::{Bucket, Conflict};
 use torc_core::model::causality::ShareLimits;

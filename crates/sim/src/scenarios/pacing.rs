@@ -2,7 +2,6 @@
 //! leaves, no more and no less, and go on at its minimum rate (the floor) when the client leaves none.
 
 use bytes::Bytes;
-use torc_core::base::features;
 use torc_core::base::id::{BucketId, RequestId};
 use torc_core::cluster::ring::placement_hash;
 use torc_core::cluster::{self, Copies, PartId};
@@ -14,8 +13,6 @@ use torc_core::protocol::work::Work;
 use torc_core::site::background::{BUDGET_MAX, TRANSFERS_FLOOR};
 
 use crate::scenarios::fixture::{BUCKET, Fixture, PLACE, id};
-use crate::setup::Setup;
-use crate::setup::releases::ReleasePlan;
 use crate::world::bandwidth::Bandwidth;
 
 /// The source of the move, and in the next constant its target.

@@ -1,14 +1,12 @@
 //! A replica stands still while forwarded commands wait in its connections.
 
 use bytes::Bytes;
-use torc_core::base::features;
 use torc_core::base::id::BucketId;
 use torc_core::model::bucket::{Bucket, Conflict};
 use torc_core::model::outcome::{Certainty, Outcome};
 use torc_core::model::quorum::QuorumSize::{All, Quorum};
 
 use crate::scenarios::fixture::{BUCKET, Fixture};
-use crate::setup::releases::ReleasePlan;
 
 const NODES: usize = 4;
 

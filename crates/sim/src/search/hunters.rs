@@ -1,6 +1,5 @@
 //! The planted bugs of all crates, each with the checks of the simulator that its row names.
 
-use torc_core::base::features;
 use torc_txn::mutants::Hunter;
 
 use crate::checkers::Violation;
@@ -8,7 +7,6 @@ use crate::fuzzing::claims;
 use crate::gossip::rules;
 use crate::run::run;
 use crate::scenarios;
-use crate::setup::Setup;
 use crate::setup::kinds::RunKind;
 
 /// A planted bug, by its crate.
@@ -38,7 +36,7 @@ pub type Check = Box<dyn Fn(u64) -> Option<Violation> + Sync>;
 
 /// Every bug that the simulator hunts, with its checks. Panics if a row names a hunter that does not exist.
 #[must_use]
-pub(crate) fn hunted_bugs() -> Vec<(Bug, Vec<Check>)> {
+pub fn hunted_bugs() -> Vec<(Bug, Vec<Check>)> {
     let mut bugs = resolve(torc_core::base::mutants::Mutant::ROWS, Bug::Core);
     bugs.extend(resolve(torc_txn::mutants::Mutant::ROWS, Bug::Txn));
     bugs.extend(resolve(torc_dynamodb::mutants::Mutant::ROWS, Bug::DynamoDb));

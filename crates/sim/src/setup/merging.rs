@@ -1,7 +1,6 @@
 //! The setup of a run about counters and sets that merge. Its second bucket is the merging one, and only the clients of
 //! `workloads::merging` work.
 
-use torc_core::base::features;
 use torc_core::model::bucket::Conflict;
 use torc_core::model::causality::ShareLimits;
 use torc_core::model::quorum::QuorumSize;

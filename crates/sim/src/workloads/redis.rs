@@ -4,7 +4,6 @@
 //! gone as well, unless a command on it was in flight at the same time.
 
 use bytes::Bytes;
-use torc_core::base::features;
 use torc_core::base::id::{BucketId, RequestId};
 use torc_core::base::time::Wall;
 use torc_core::cluster::ring::placement_hash;

@@ -5,8 +5,6 @@
 pub enum Hunter {
     /// The simulator's runs of one kind, named as by `torc-sim kinds`.
     Run(&'static str),
-    /// Those runs of a kind that begin with the features of release 0.3.0.
-    OldRun(&'static str),
     /// A scenario of the simulator, named as `module::function`.
     Scenario(&'static str),
     /// The simulation of gossip alone. In a whole cluster, a wrong belief about a node only costs time.

@@ -24,12 +24,6 @@ pub(crate) fn shown_field<'a>(
     FieldFilter::of(head, cleared_at, wall).shown(field)
 }
 
-/// The clock up to which the fields under this head are gone, apart from those that follow observed removes.
-#[must_use]
-pub(crate) fn fields_cleared_at(head: Option<&LwwRecord>, cleared_at: Hlc) -> Hlc {
-    head.map_or(cleared_at, |head| head.cleared_at.max(cleared_at))
-}
-
 /// The type that a field gives a key without a head.
 pub(super) fn kind_of_field(field: &LwwRecord) -> KeyKind {
     if field.payload == Payload::Member {

@@ -33,7 +33,6 @@ pub(crate) use gathered::{
     EXISTENCE_RECORDS_MAX, decides, needs_all_clocks, range_of_key, records_wanted, second_read, want_of,
 };
 pub(crate) use head::{expiry_of, field_value, length_of};
-pub use listed::fields_cleared_at;
 pub use program::Program;
 pub(crate) use resets::Resets;
 pub(crate) use update::NextTimestamp;

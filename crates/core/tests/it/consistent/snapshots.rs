@@ -117,7 +117,7 @@ fn pages_grow_with_what_is_written_between_them() {
     cluster.run_for_ms(3_000);
     let before = held(&cluster);
     cluster.run_for_ms(2_000);
-    assert_eq!(held(&cluster) - before, STEP_RECORDS_MAX.into(), "nobody writes");
+    assert_eq!(held(&cluster) - before, u64::from(STEP_RECORDS_MAX), "nobody writes");
     let before = held(&cluster);
     set_keys(&mut cluster, N1, KEYS..KEYS + WRITTEN);
     cluster.run_for_ms(2_000);
