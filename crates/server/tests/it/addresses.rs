@@ -7,7 +7,7 @@ use std::process::{Command, Output};
 use rustix::process::Signal;
 
 use crate::exports::moments::relayed;
-use crate::harness::{Cluster, Settings, TORC, done, err, torc_with};
+use crate::harness::{Cluster, TORC, done, err, torc_with};
 
 fn torc_at(variables: &[(&str, &str)], words: &[&str]) -> Output {
     let mut command = Command::new(TORC);
@@ -60,10 +60,7 @@ fn a_node_that_is_dead_or_frozen_is_passed_over_also_in_the_midst_of_an_export()
 
 #[test]
 fn a_write_whose_outcome_is_unknown_goes_to_no_other_node() {
-    let cluster = Cluster::start(&Settings {
-        nodes: 1,
-        ..Settings::default()
-    });
+    let cluster = Cluster::of_one();
     let dying = TcpListener::bind("127.0.0.1:0").expect("a port");
     let both = format!(
         "{},{}",
@@ -98,10 +95,7 @@ fn a_write_whose_outcome_is_unknown_goes_to_no_other_node() {
 
 #[test]
 fn another_port_of_the_node_is_named_and_torc_config_finds_the_right_one() {
-    let cluster = Cluster::start(&Settings {
-        nodes: 1,
-        ..Settings::default()
-    });
+    let cluster = Cluster::of_one();
     let node = &cluster[0];
     let http = cluster[0].http_address();
     let base_port = http

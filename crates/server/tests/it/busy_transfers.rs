@@ -7,7 +7,7 @@ use std::time::Duration;
 use serde_json::Value;
 use torc_core::site::background::TRANSFERS_FLOOR;
 
-use crate::harness::{Cluster, Http, Node, Settings, command, done, eventually, torc};
+use crate::harness::{Cluster, Http, Node, command, done, eventually, torc};
 
 const WAIT: Duration = Duration::from_secs(120);
 const KEYS: usize = 1_500;
@@ -86,11 +86,7 @@ fn fill(node: &Node, database: u8, value_bytes: usize) {
 }
 
 fn with_few_partitions(nodes: u16) -> Cluster {
-    Cluster::start(&Settings {
-        nodes,
-        top: "partitions = 4\ncapacity = 1000",
-        ..Settings::default()
-    })
+    Cluster::of(nodes, "partitions = 4\ncapacity = 1000")
 }
 
 /// The last of three nodes comes back with an empty disk and a ceiling, while clients saturate the others.

@@ -14,11 +14,7 @@ const PAUSE: &str = r#"{"paused":true}"#;
 const RESUME: &str = r#"{"paused":false}"#;
 
 fn start(nodes: u16) -> Cluster {
-    Cluster::start(&Settings {
-        nodes,
-        top: "partitions = 16",
-        ..Settings::default()
-    })
+    Cluster::of(nodes, "partitions = 16")
 }
 
 #[track_caller]
@@ -199,11 +195,7 @@ fn a_plan_changes_nothing_and_a_move_tells_its_rate_and_its_end() {
 #[ignore = "needs Linux: cargo xtask ci tests"]
 fn a_node_takes_no_new_huge_pages_while_partitions_move() {
     // Smaller nodes never take them.
-    let cluster = Cluster::start(&Settings {
-        nodes: 4,
-        top: "partitions = 16\nmemory_max = \"1GiB\"",
-        ..Settings::default()
-    });
+    let cluster = Cluster::of(4, "partitions = 16\nmemory_max = \"1GiB\"");
     let takes_them = |pid: u32| {
         let status = std::fs::read_to_string(format!("/proc/{pid}/status")).expect("it runs");
         status.contains("THP_enabled:\t1")

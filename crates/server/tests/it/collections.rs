@@ -2,23 +2,10 @@
 
 use serde_json::{Value, json};
 
-use crate::harness::{Cluster, Reply, Resp, Settings, done, err, torc};
+use crate::harness::{Cluster, Reply, Resp, done, err, torc};
 
 /// One more than a page has.
 const ITEMS: usize = 1_001;
-
-fn one_node() -> Cluster {
-    Cluster::start(&Settings {
-        nodes: 1,
-        ..Settings::default()
-    })
-}
-
-fn client_of(cluster: &Cluster, bucket: &str) -> Resp {
-    let mut client = cluster[0].resp();
-    write(&mut client, &format!("TORC.USE {bucket}"));
-    client
-}
 
 #[track_caller]
 fn write(client: &mut Resp, line: &str) {
@@ -44,12 +31,12 @@ fn sorted(text: &str) -> String {
 #[test]
 #[ignore = "takes seconds: cargo xtask ci tests"]
 fn get_prints_hashes_and_sets_of_every_kind_of_bucket() {
-    let cluster = one_node();
+    let cluster = Cluster::of_one();
     cluster.make_bucket("latest", r#"{"conflict":"lww"}"#);
     cluster.make_bucket("votes", r#"{"conflict":"merge"}"#);
     cluster.split_strong(2);
     for bucket in ["latest", "votes", "strong"] {
-        let mut client = client_of(&cluster, bucket);
+        let mut client = cluster[0].resp_in(bucket);
         client
             .try_call(&[b"HSET", b"odd", b"a\tb", b"\xff\n"])
             .expect("a reply");
@@ -100,8 +87,8 @@ fn get_prints_hashes_and_sets_of_every_kind_of_bucket() {
 #[test]
 #[ignore = "takes seconds: cargo xtask ci tests"]
 fn get_prints_lists_sorted_sets_and_streams_in_order() {
-    let cluster = one_node();
-    let mut client = client_of(&cluster, "strong");
+    let cluster = Cluster::of_one();
+    let mut client = cluster[0].resp_in("strong");
     write(&mut client, &format!("RPUSH list{}", numbered(" e#")));
     write(&mut client, &format!("ZADD zset{}", numbered(" #.5 m#")));
     write(&mut client, "MULTI");
@@ -131,8 +118,8 @@ fn get_prints_lists_sorted_sets_and_streams_in_order() {
 #[test]
 #[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn get_prints_a_list_that_is_longer_than_a_reply_may_be() {
-    let cluster = one_node();
-    let mut client = client_of(&cluster, "strong");
+    let cluster = Cluster::of_one();
+    let mut client = cluster[0].resp_in("strong");
     let element = "e".repeat(1_000_000);
     for _ in 0..17 {
         write(&mut client, &format!("RPUSH list {element}"));
@@ -145,9 +132,9 @@ fn get_prints_a_list_that_is_longer_than_a_reply_may_be() {
 
 #[test]
 fn get_gives_strings_and_collections_the_same_json_fields() {
-    let cluster = one_node();
+    let cluster = Cluster::of_one();
     for bucket in ["redis", "strong"] {
-        let mut client = client_of(&cluster, bucket);
+        let mut client = cluster[0].resp_in(bucket);
         write(&mut client, "SET string v");
         write(&mut client, "HSET hash f v");
         let [string, hash] = ["string", "hash"].map(|key| get_json(&cluster, bucket, key));
@@ -164,8 +151,8 @@ fn get_gives_strings_and_collections_the_same_json_fields() {
 /// A key that only lacked the sort key was called "never written".
 #[test]
 fn get_tells_a_missing_sort_key_from_a_missing_key() {
-    let cluster = one_node();
-    let mut client = client_of(&cluster, "redis");
+    let cluster = Cluster::of_one();
+    let mut client = cluster[0].resp_in("redis");
     write(&mut client, "SET string v");
     write(&mut client, "HSET hash f v");
     let get = |key: &str, sort: &str| torc(&cluster, &["get", "redis", key, "--sort-key", sort]);
@@ -176,9 +163,9 @@ fn get_tells_a_missing_sort_key_from_a_missing_key() {
 
 #[test]
 fn a_consistent_bucket_names_the_part_that_is_too_long() {
-    let cluster = one_node();
+    let cluster = Cluster::of_one();
     cluster.make_bucket("small", r#"{"mode":"consistent","value_bytes_max":1024}"#);
-    let mut client = client_of(&cluster, "small");
+    let mut client = cluster[0].resp_in("small");
     for (line, what) in [
         ("HSET k # v", "field"),
         ("HINCRBY k # 1", "field"),
@@ -199,7 +186,7 @@ fn a_consistent_bucket_names_the_part_that_is_too_long() {
 
 #[test]
 fn http_tells_a_long_sort_key_from_a_long_key() {
-    let cluster = one_node();
+    let cluster = Cluster::of_one();
     let long = "x".repeat(2_049);
     assert!(err(&torc(&cluster, &["get", "default", &long])).contains("the key has 2049"));
     assert!(err(&torc(&cluster, &["get", "default", "k", "--sort-key", &long])).contains("the sort key has 2049"));

@@ -99,10 +99,7 @@ fn a_client_that_lets_more_than_output_bytes_max_pile_up_is_closed() {
 
 #[test]
 fn a_tilde_is_the_home_directory_unless_the_data_lie_in_a_folder_of_that_name() {
-    let mut cluster = Cluster::start(&Settings {
-        nodes: 1,
-        ..Settings::default()
-    });
+    let mut cluster = Cluster::of_one();
     cluster[0].stop();
     let root = cluster.dir.path();
     let place = |dir: &Path| {
@@ -134,10 +131,7 @@ fn a_tilde_is_the_home_directory_unless_the_data_lie_in_a_folder_of_that_name() 
 #[test]
 #[ignore = "needs Linux: cargo xtask ci tests"]
 fn bench_keeps_its_label_and_draws_a_picture() {
-    let cluster = Cluster::start(&Settings {
-        nodes: 1,
-        ..Settings::default()
-    });
+    let cluster = Cluster::of_one();
     let file = cluster.dir.path().join("run.svg");
     let mut words = Vec::from_iter("bench --json -n 50 -c 2 --warm-up 0 --label <b>& --svg".split(' '));
     words.push(file.to_str().expect("UTF-8"));

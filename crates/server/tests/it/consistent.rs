@@ -4,17 +4,13 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::harness::{Cluster, Node, Reply, Resp, Settings, done, err, eventually, torc_with};
+use crate::harness::{Cluster, Node, Reply, done, err, eventually, torc_with};
 
 const SOON: Duration = Duration::from_secs(40);
 const COUNTER: &str = "/v1/kv/strong/counter";
 
 fn start(nodes: u16) -> Cluster {
-    Cluster::start(&Settings {
-        nodes,
-        top: "partitions = 16",
-        ..Settings::default()
-    })
+    Cluster::of(nodes, "partitions = 16")
 }
 
 #[track_caller]
@@ -33,19 +29,13 @@ fn refused(cluster: &Cluster, at: usize, line: &str, words: &str) {
     );
 }
 
-fn redis(node: &Node, bucket: &str) -> Resp {
-    let mut client = node.resp();
-    assert_eq!(client.call(&format!("TORC.USE {bucket}")), Reply::ok());
-    client
-}
-
 fn group(node: &Node) -> Value {
     node.json("/v1/status")["groups"][0].take()
 }
 
 /// Counts at one node while something happens. No step may fail, get lost, or be done twice.
 fn count_during(cluster: &mut Cluster, at: usize, count: &mut i64, fault: impl FnOnce(&mut Cluster) + Send) {
-    let mut client = redis(&cluster[at], "strong");
+    let mut client = cluster[at].resp_in("strong");
     let mut step = || {
         *count += 1;
         assert_eq!(client.call("INCR counter"), Reply::Integer(*count));
@@ -214,7 +204,7 @@ fn the_command_line_writes_under_conditions_and_backs_up_every_type() {
     assert!(torc("bucket show strong").contains("serving: n1 leads"));
     assert_eq!(cluster[0].get("/metrics").metric("torc_raft_leaders"), 1.0);
 
-    let mut old = redis(&cluster[0], "strong");
+    let mut old = cluster[0].resp_in("strong");
     let long = ["a", "b", "c"].map(|letter| letter.repeat(600_000)).join(" ");
     for line in [
         "HSET h f v",
@@ -275,7 +265,7 @@ fn a_follower_answers_stale_reads_by_itself_while_its_records_are_recent() {
     let [leader, follower, other] = cluster.roles("strong");
     let stale = format!("{COUNTER}?stale");
     let answered = |cluster: &Cluster| cluster[follower].get("/metrics").metric("torc_stale_reads_total");
-    let mut client = redis(&cluster[follower], "strong");
+    let mut client = cluster[follower].resp_in("strong");
     assert_eq!(client.call("GET counter"), Reply::bulk("7"));
     assert_eq!(answered(&cluster), 0.0, "nobody has asked for a stale read");
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::harness::{Cluster, Node, Settings, eventually};
+use crate::harness::{Cluster, Node, eventually};
 
 /// What curl printed of one exchange.
 struct Shown {
@@ -268,10 +268,7 @@ pub fn a_bucket_is_made(cluster: &Cluster) {
 #[test]
 #[ignore = "needs curl: cargo xtask ci tests"]
 fn faults_are_set_and_healed() {
-    let cluster = Cluster::start(&Settings {
-        nodes: 1,
-        ..Settings::default()
-    });
+    let cluster = Cluster::of_one();
     let one = &cluster[0];
     let faults = curl(
         one,

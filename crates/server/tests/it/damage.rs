@@ -10,7 +10,7 @@ use std::time::Duration;
 use rustix::process::{Pid, Signal, kill_process};
 use torc_frontends::findings::table;
 
-use crate::harness::{Cluster, Settings, TORC, eventually, torc, torc_with};
+use crate::harness::{Cluster, TORC, eventually, torc, torc_with};
 use crate::health::{come, come_in_time};
 
 const COUNT: usize = 1_500;
@@ -33,10 +33,7 @@ fn value(at: usize) -> Vec<u8> {
 
 /// Three nodes with values on all of them, in tables and in the log.
 fn written() -> Cluster {
-    let cluster = Cluster::start(&Settings {
-        top: "memory_max = \"32MiB\"",
-        ..Settings::default()
-    });
+    let cluster = Cluster::of(3, "memory_max = \"32MiB\"");
     let mut http = cluster[0].http();
     for at in 0..COUNT {
         let target = format!("/v1/kv/default/k{at}?w=3");
@@ -257,10 +254,7 @@ fn data_that_can_be_opened_are_set_aside_if_that_is_asked_for() {
 
 #[test]
 fn a_single_node_has_nobody_to_rebuild_from_and_says_so() {
-    let mut cluster = Cluster::start(&Settings {
-        nodes: 1,
-        ..Settings::default()
-    });
+    let mut cluster = Cluster::of_one();
     for at in 0..5 {
         cluster[0]
             .ask("PUT", &format!("/v1/kv/default/k{at}"), &[], b"v")
@@ -283,10 +277,7 @@ fn a_single_node_has_nobody_to_rebuild_from_and_says_so() {
 #[test]
 #[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_single_node_with_a_damaged_block_salvages_the_rest_and_tells_what_is_lost() {
-    let mut cluster = Cluster::start(&Settings {
-        nodes: 1,
-        ..Settings::default()
-    });
+    let mut cluster = Cluster::of_one();
     let target = |at| format!("/v1/kv/redis/k{at}");
     // Each start writes a table. The second one covers the first, and gets the damage.
     for is_old in [true, false] {

@@ -36,10 +36,7 @@ fn check(node: &Node) -> Output {
 #[test]
 #[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_directory_that_knows_its_cluster_ignores_what_is_configured_for_founding_and_joining() {
-    let mut cluster = Cluster::start(&Settings {
-        nodes: 1,
-        ..Settings::default()
-    });
+    let mut cluster = Cluster::of_one();
     cluster[0].ask("PUT", "/v1/kv/default/k", &[], b"kept").expect(204);
     cluster.stop_all();
     let valid = std::fs::read_to_string(&cluster[0].config).expect("its configuration");
@@ -63,10 +60,7 @@ fn a_directory_that_knows_its_cluster_ignores_what_is_configured_for_founding_an
 
 #[test]
 fn a_directory_in_use_and_a_directory_of_another_node_are_refused() {
-    let mut cluster = Cluster::start(&Settings {
-        nodes: 1,
-        ..Settings::default()
-    });
+    let mut cluster = Cluster::of_one();
     let valid = std::fs::read_to_string(&cluster[0].config).expect("its configuration");
     // The same directory under other ports, while the first node runs.
     let port = |base: u16| format!("base_port = {base}\n");
@@ -92,10 +86,7 @@ fn a_directory_in_use_and_a_directory_of_another_node_are_refused() {
 #[test]
 #[ignore = "needs Linux: cargo xtask ci tests"]
 fn a_directory_that_cannot_be_made_is_named() {
-    let mut cluster = Cluster::start(&Settings {
-        nodes: 1,
-        ..Settings::default()
-    });
+    let mut cluster = Cluster::of_one();
     cluster.stop_all();
     let valid = std::fs::read_to_string(&cluster[0].config).expect("its configuration");
     let elsewhere = valid.replace(&*cluster[0].dir.to_string_lossy(), "/proc/foo");
@@ -144,10 +135,7 @@ fn flip_version(node: &Node) {
 #[test]
 #[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_log_of_a_consistent_bucket_that_cannot_be_read_is_refused_and_kept() {
-    let mut cluster = Cluster::start(&Settings {
-        top: "partitions = 8",
-        ..Settings::default()
-    });
+    let mut cluster = Cluster::of(3, "partitions = 8");
     let call = |node: &Node, line| {
         let mut client = node.resp();
         client.call("SELECT 1");

@@ -4,23 +4,16 @@
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use crate::harness::{Cluster, Reply, Settings, eventually};
+use crate::harness::{Cluster, Reply, eventually};
 
 const SLOW: Duration = Duration::from_millis(400);
 /// Syncs that take a minute: longer than any request here waits.
 const NEVER: &str = r#"{"fsync":"slow","fsync_ms":60000}"#;
 
-fn one_node() -> Cluster {
-    Cluster::start(&Settings {
-        nodes: 1,
-        ..Settings::default()
-    })
-}
-
 #[test]
 #[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_write_is_acknowledged_no_sooner_than_its_sync_returns() {
-    let cluster = one_node();
+    let cluster = Cluster::of_one();
     let node = &cluster[0];
     let put = |at: u32| {
         let started = Instant::now();
@@ -68,7 +61,7 @@ fn a_quorum_waits_for_w_disks_and_not_for_all() {
 
 #[test]
 fn a_failed_sync_is_never_acknowledged() {
-    let cluster = one_node();
+    let cluster = Cluster::of_one();
     let node = &cluster[0];
     node.ask("PUT", "/v1/kv/default/before", &[], b"v").expect(204);
     node.faults(r#"{"fsync":"fail"}"#);
@@ -105,7 +98,7 @@ fn a_failing_disk_of_three_costs_no_acknowledgement_at_quorum() {
 #[test]
 #[ignore = "needs strace: cargo xtask ci tests"]
 fn an_fdatasync_returns_between_a_request_and_its_acknowledgement() {
-    let cluster = one_node();
+    let cluster = Cluster::of_one();
     let node = &cluster[0];
     node.ask("PUT", "/v1/kv/default/warm", &[], b"v").expect(204);
     let trace = cluster.dir.path().join("trace");

@@ -16,13 +16,6 @@ use crate::harness::{Cluster, Node, Reply, Settings, TORC, done, err, eventually
 
 const ODD_KEY: &[u8] = b"odd/key \xff\0";
 
-fn one_node() -> Cluster {
-    Cluster::start(&Settings {
-        nodes: 1,
-        ..Settings::default()
-    })
-}
-
 fn seen(node: &Node, key: &str) -> (Value, Vec<Value>) {
     let found = node.json(&format!("/v1/kv/default/{key}"));
     let siblings = found["siblings"].as_array().expect("siblings");
@@ -75,7 +68,7 @@ fn an_export_imported_elsewhere_keeps_siblings_contexts_and_expiry() {
     }
     drop(cluster);
 
-    let cluster = one_node();
+    let cluster = Cluster::of_one();
     let node = &cluster[0];
     for _ in 0..2 {
         done(&torc_with(&cluster, 0, &["import", "default"], default.as_bytes()));
@@ -121,7 +114,7 @@ fn an_export_imported_elsewhere_keeps_siblings_contexts_and_expiry() {
 
 #[test]
 fn an_import_refuses_what_is_no_export_and_names_the_line() {
-    let cluster = one_node();
+    let cluster = Cluster::of_one();
     cluster[0].ask("PUT", "/v1/kv/default/k", &[], b"v").expect(204);
     let export = done(&torc(&cluster, &["export", "default"]));
     let told = |bucket: &str, lines: &str| {
@@ -249,7 +242,7 @@ fn all_buckets_go_out_and_come_back_with_one_command_each() {
     );
     drop(cluster);
 
-    let cluster = one_node();
+    let cluster = Cluster::of_one();
     let told = done(&torc(&cluster, &["import", "--all", dir, "--json"]));
     assert_eq!(told, "{\"records\":6301}\n");
     assert_eq!(cluster[0].resp().call("HLEN hash"), Reply::Integer(6_000));
@@ -359,7 +352,7 @@ fn a_bucket_that_cannot_be_read_is_named_and_the_others_are_exported() {
 /// It said "line 1" of no file in particular, and named one missing bucket in each run.
 #[test]
 fn an_import_of_all_names_the_file_that_is_bad_and_every_bucket_that_is_missing() {
-    let cluster = one_node();
+    let cluster = Cluster::of_one();
     let folder = folder();
     let import_with = |names: &[&str]| {
         for name in names {
@@ -382,7 +375,7 @@ fn an_import_of_all_names_the_file_that_is_bad_and_every_bucket_that_is_missing(
 #[test]
 #[ignore = "takes seconds: cargo xtask ci tests"]
 fn an_import_of_all_creates_the_buckets_and_refuses_one_of_another_kind_before_it_begins() {
-    let cluster = one_node();
+    let cluster = Cluster::of_one();
     cluster.make_bucket("bank", r#"{"mode":"consistent","n":5}"#);
     cluster.make_bucket("visits", r#"{"conflict":"lww","ttl":3600}"#);
     done(&torc(&cluster, &["cluster", "set-database", "2", "bank"]));
@@ -398,7 +391,7 @@ fn an_import_of_all_creates_the_buckets_and_refuses_one_of_another_kind_before_i
     done(&torc(&cluster, &["export", "--all", dir]));
     drop(cluster);
 
-    let cluster = one_node();
+    let cluster = Cluster::of_one();
     cluster.make_bucket("bank", "{}");
     let told = err(&torc(&cluster, &["import", "--all", dir]));
     assert!(
@@ -426,7 +419,7 @@ fn an_import_of_all_creates_the_buckets_and_refuses_one_of_another_kind_before_i
 /// It took the directory for a bucket, read nothing from its standard input, and ended with 0.
 #[test]
 fn an_import_into_a_bucket_that_is_not_there_fails_before_it_reads() {
-    let cluster = one_node();
+    let cluster = Cluster::of_one();
     let folder = folder();
     for (bucket, words) in [
         ("jobs", "no_such_bucket"),
@@ -446,7 +439,7 @@ fn refusal(output: &std::process::Output) -> String {
 #[test]
 #[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_backup_that_is_not_whole_imports_nothing_unless_a_part_is_asked_for() {
-    let cluster = one_node();
+    let cluster = Cluster::of_one();
     let folder = folder();
     cluster.make_bucket("gone", "{}");
     let dir = folder.path().to_str().expect("text");
@@ -505,7 +498,7 @@ fn a_backup_that_is_not_whole_imports_nothing_unless_a_part_is_asked_for() {
 #[test]
 #[ignore = "takes seconds: cargo xtask ci tests"]
 fn an_export_through_a_pipe_proves_itself_in_every_kind_of_bucket() {
-    let cluster = one_node();
+    let cluster = Cluster::of_one();
     for bucket in ["default", "redis", "strong"] {
         let import = |text: &str| torc_with(&cluster, 0, &["import", bucket], text.as_bytes());
         done(&import(&done(&torc(&cluster, &["export", bucket]))));

@@ -6,13 +6,6 @@ use flate2::read::GzDecoder;
 
 use crate::harness::{Cluster, Settings, TORC, done, err};
 
-fn one_node() -> Cluster {
-    Cluster::start(&Settings {
-        nodes: 1,
-        ..Settings::default()
-    })
-}
-
 /// Runs `torc` in the cluster's directory.
 fn run(cluster: &Cluster, words: &str) -> Output {
     let mut command = Command::new(TORC);
@@ -24,7 +17,7 @@ fn run(cluster: &Cluster, words: &str) -> Output {
 #[test]
 #[ignore = "takes seconds: cargo xtask ci tests"]
 fn the_examples_of_the_help_work_twice() {
-    let cluster = one_node();
+    let cluster = Cluster::of_one();
     let help = done(&run(&cluster, "--help"));
     let (_, examples) = help.split_once("\nExamples:\n  torc dev ").expect("examples");
     for _ in 0..2 {
@@ -39,7 +32,7 @@ fn the_examples_of_the_help_work_twice() {
 #[test]
 #[ignore = "needs Linux: cargo xtask ci tests"]
 fn a_name_in_gz_gets_gzip_and_an_import_goes_by_the_content() {
-    let cluster = one_node();
+    let cluster = Cluster::of_one();
     let unpacked = |name: &str| {
         let file = std::fs::File::open(cluster.dir.path().join(name)).expect("a file");
         std::io::read_to_string(GzDecoder::new(file)).expect("gzip")
@@ -67,7 +60,7 @@ fn a_name_in_gz_gets_gzip_and_an_import_goes_by_the_content() {
 #[test]
 #[ignore = "needs Linux: cargo xtask ci tests"]
 fn only_a_development_build_says_that_it_is_no_measure_of_speed() {
-    let mut cluster = one_node();
+    let mut cluster = Cluster::of_one();
     let notices = |text: String| text.matches("no measure of speed").count();
     let expected = usize::from(cfg!(debug_assertions));
     if cfg!(target_os = "linux") {

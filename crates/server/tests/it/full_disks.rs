@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use torc_core::base::time::Wall;
 use torc_frontends::http::rfc3339;
 
-use crate::harness::{Cluster, Node, Settings, done, err, eventually, torc};
+use crate::harness::{Cluster, Node, done, err, eventually, torc};
 
 const SOON: Duration = Duration::from_secs(60);
 const FULL: &str = r#"{"free_bytes":0}"#;
@@ -87,10 +87,7 @@ fn fill_the_disk_of_the_leader(cluster: &Cluster, bucket: &str) {
 #[ignore = "slow: cargo xtask ci slow-tests"]
 fn history_goes_only_when_no_majority_has_room_and_every_reader_is_told() {
     let target = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).expect("a directory");
-    let cluster = Cluster::start(&Settings {
-        top: &format!("partitions = 16\nbackup.to = {:?}", target.path()),
-        ..Settings::default()
-    });
+    let cluster = Cluster::of(3, &format!("partitions = 16\nbackup.to = {:?}", target.path()));
     let node = &cluster[0];
     let mut redis = cluster[0].database(1);
     let start = streamed_table(node);

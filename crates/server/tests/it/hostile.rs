@@ -138,10 +138,7 @@ pub fn a_cursor_that_no_page_gave_is_refused_and_the_node_lives(cluster: &Cluste
 #[test]
 #[ignore = "takes seconds: cargo xtask ci tests"]
 fn forged_contexts_move_no_clock_and_make_no_node_doubt_itself() {
-    let cluster = Cluster::start(&Settings {
-        top: "partitions = 16",
-        ..Settings::default()
-    });
+    let cluster = Cluster::of(3, "partitions = 16");
     let put = |target: &str, context: &str| cluster[0].ask("PUT", target, &[("torc-context", context)], b"forged");
     let of_a_version_before = "AQACAQAAAAgHBgUEAwIBrAICAgAAAAgHBgUEAwIBrAIAAQEFUipOdg";
     let refused = put("/v1/kv/redis/k", of_a_version_before).expect(400);

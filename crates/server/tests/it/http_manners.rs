@@ -4,14 +4,10 @@ use std::io::{Read, Write};
 use std::net::{Shutdown, TcpStream};
 use std::time::Duration;
 
-use crate::harness::{Cluster, Settings};
+use crate::harness::Cluster;
 
 fn one_node(top: &str) -> Cluster {
-    Cluster::start(&Settings {
-        nodes: 1,
-        top,
-        ..Settings::default()
-    })
+    Cluster::of(1, top)
 }
 
 /// Sends this, shuts the sending side as `nc` does, and reads to the end.

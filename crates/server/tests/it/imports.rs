@@ -2,17 +2,14 @@
 
 mod converted;
 
-use crate::harness::{Cluster, Reply, Settings, done, torc, torc_with};
+use crate::harness::{Cluster, Reply, done, torc, torc_with};
 
 const KEYS: usize = 2_000;
 
 #[test]
 #[ignore = "takes seconds: cargo xtask ci tests"]
 fn an_import_takes_far_fewer_requests_than_it_has_lines() {
-    let cluster = Cluster::start(&Settings {
-        nodes: 1,
-        ..Settings::default()
-    });
+    let cluster = Cluster::of_one();
     let requests = || -> f64 {
         let metrics = cluster[0].get("/metrics");
         let series = ["import", "call"].map(|operation| format!("torc_requests_total{{operation=\"{operation}\""));

@@ -119,13 +119,6 @@ fn a_bad_line_or_a_key_with_two_values_loads_nothing() {
 
 const LIBRARY: &str = "#!lua name=shop\nredis.register_function('answer', function() return 42 end)";
 
-fn one_node() -> Cluster {
-    Cluster::start(&Settings {
-        nodes: 1,
-        ..Settings::default()
-    })
-}
-
 /// Commands as an append-only file has them.
 fn log(lines: &[&str]) -> Vec<u8> {
     let mut bytes = Vec::new();
@@ -145,7 +138,7 @@ fn dump() -> Vec<u8> {
 #[test]
 #[ignore = "takes seconds: cargo xtask ci tests"]
 fn every_consistent_database_gets_the_functions_of_a_dump() {
-    let cluster = one_node();
+    let cluster = Cluster::of_one();
     let told = done(&torc_with(&cluster, 0, &["load", "-", "--json"], &dump()));
     assert!(told.contains("database 0 gets no functions"), "{told}");
     for database in [1, 2, 15] {
@@ -155,7 +148,7 @@ fn every_consistent_database_gets_the_functions_of_a_dump() {
 
 #[test]
 fn an_append_only_folder_is_loaded_whole_and_once_or_not_at_all() {
-    let cluster = one_node();
+    let cluster = Cluster::of_one();
     let folder = cluster.dir.path().join("appendonlydir");
     std::fs::create_dir(&folder).expect("made");
     let write = |name: &str, bytes: &[u8]| std::fs::write(folder.join(name), bytes).expect("written");
@@ -224,7 +217,7 @@ fn functions_go_only_where_the_user_may_import() {
 #[test]
 #[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_flush_of_functions_spares_those_that_a_bucket_had() {
-    let cluster = one_node();
+    let cluster = Cluster::of_one();
     let mut other = cluster[0].database(7);
     let own = LIBRARY.replace("shop", "own").replace("answer", "own");
     other.insist(&[b"FUNCTION", b"LOAD", own.as_bytes()]);
@@ -237,7 +230,7 @@ fn a_flush_of_functions_spares_those_that_a_bucket_had() {
 
 #[test]
 fn neither_an_address_nor_the_old_base_of_a_folder_is_taken_for_a_whole_file() {
-    let cluster = one_node();
+    let cluster = Cluster::of_one();
     let told = err(&torc(&cluster, &["load", "redis://:secret@127.0.0.1:1"]));
     assert!(told.contains("--from") && !told.contains("secret"), "{told}");
     let file = cluster.dir.path().join("appendonly.aof");

@@ -8,18 +8,14 @@ use std::time::Duration;
 use rustix::fs::OFlags;
 use rustix::process::Signal;
 
-use crate::harness::{Cluster, Settings, eventually, make_fifo};
+use crate::harness::{Cluster, eventually, make_fifo};
 
 /// SIGHUP ended the node, and uncleanly.
 #[test]
 #[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_hangup_opens_the_log_anew_and_ends_nothing() {
     for target in ["file", "stderr"] {
-        let cluster = Cluster::start(&Settings {
-            nodes: 1,
-            top: &format!("log = \"{target}\""),
-            ..Settings::default()
-        });
+        let cluster = Cluster::of(1, &format!("log = \"{target}\""));
         let log = cluster[0].dir.join("log");
         let moved = cluster[0].dir.join("log.1");
         if target == "file" {
@@ -39,11 +35,7 @@ fn a_hangup_opens_the_log_anew_and_ends_nothing() {
 #[ignore = "needs Linux: cargo xtask ci tests"]
 fn a_log_without_space_ends_nothing() {
     for target in ["file", "stderr"] {
-        let mut cluster = Cluster::start(&Settings {
-            nodes: 1,
-            top: &format!("log = \"{target}\""),
-            ..Settings::default()
-        });
+        let mut cluster = Cluster::of(1, &format!("log = \"{target}\""));
         let node = &mut cluster[0];
         node.stop();
         for log in [node.dir.join("log"), node.config.with_extension("log")] {
@@ -61,10 +53,7 @@ fn a_log_without_space_ends_nothing() {
 #[test]
 #[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_reader_of_the_log_that_stalls_keeps_the_node_neither_from_serving_nor_from_stopping() {
-    let mut cluster = Cluster::start(&Settings {
-        nodes: 1,
-        ..Settings::default()
-    });
+    let mut cluster = Cluster::of_one();
     let node = &mut cluster[0];
     node.stop();
     let log = node.config.with_extension("log");
@@ -89,10 +78,7 @@ fn a_reader_of_the_log_that_stalls_keeps_the_node_neither_from_serving_nor_from_
 #[test]
 #[ignore = "takes seconds: cargo xtask ci tests"]
 fn text_from_outside_stays_within_its_line_of_the_log() {
-    let mut cluster = Cluster::start(&Settings {
-        nodes: 1,
-        ..Settings::default()
-    });
+    let mut cluster = Cluster::of_one();
     let node = &mut cluster[0];
     node.stop();
     let dir = node.dir.with_file_name("a\x1b[31m\nsecond line");

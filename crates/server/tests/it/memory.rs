@@ -105,10 +105,7 @@ fn overwrite_beside_a_slow_disk(fast: &Node, slow: &Node, bucket: &str) {
 }
 
 fn three_small_nodes() -> Cluster {
-    Cluster::start(&Settings {
-        top: "memory_max = \"32MiB\"",
-        ..Settings::default()
-    })
+    Cluster::of(3, "memory_max = \"32MiB\"")
 }
 
 /// It took every write that it was sent, and kept them all in memory until its disk had them.
@@ -172,11 +169,7 @@ fn nor_do_they_on_another_thread_than_the_core() {
 }
 
 fn leave_long_answers_unread(top: &'static str) {
-    let cluster = Cluster::start(&Settings {
-        nodes: 1,
-        top,
-        ..Settings::default()
-    });
+    let cluster = Cluster::of(1, top);
     let node = &cluster[0];
     let long = value(0).repeat(125);
     let mut gets = Vec::new();

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use crate::dynamodb::{call, new_table};
 use crate::every_protocol::{http_answer, memcached_reply, redis_reply};
-use crate::harness::{Cluster, Node, Reply, Settings, done, eventually, torc};
+use crate::harness::{Cluster, Node, Reply, done, eventually, torc};
 
 const HOUR_MS: i64 = 3_600_000;
 /// Clocks can be set a day off at most, so they begin that far behind.
@@ -17,11 +17,10 @@ const FIRST_OFFSET_MS: i64 = -24 * HOUR_MS;
 const ITEMS: usize = 150;
 
 fn start(nodes: u16) -> Cluster {
-    Cluster::start(&Settings {
+    Cluster::of(
         nodes,
-        top: &format!("partitions = 8\nmemcached.bucket = \"strong\"\nclock.offset_ms = {FIRST_OFFSET_MS}"),
-        ..Settings::default()
-    })
+        &format!("partitions = 8\nmemcached.bucket = \"strong\"\nclock.offset_ms = {FIRST_OFFSET_MS}"),
+    )
 }
 
 /// Starts the nodes with clocks that are so many hours later than at first, and waits only for their ports.

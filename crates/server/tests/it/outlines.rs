@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use torc_core::base::random::Random;
 
-use crate::harness::{Cluster, Reply, Resp, Settings, command, eventually};
+use crate::harness::{Cluster, Reply, Resp, command, eventually};
 
 const KEYS: usize = 100;
 /// The read-ahead of pipelines takes values of this length too.
@@ -21,26 +21,16 @@ fn value(number: usize) -> Vec<u8> {
     Vec::from_iter((0..VALUE_BYTES / 8).flat_map(|_| random.next_u64().to_le_bytes()))
 }
 
-fn client(cluster: &Cluster, bucket: &str) -> Resp {
-    let mut client = cluster[0].resp();
-    assert_eq!(client.call(&format!("TORC.USE {bucket}")), Reply::ok());
-    client
-}
-
 /// Four nodes with the values in value files, and in no cache.
 fn restarted() -> Cluster {
-    let mut cluster = Cluster::start(&Settings {
-        nodes: 4,
-        top: "memory_max = \"32MiB\"",
-        ..Settings::default()
-    });
+    let mut cluster = Cluster::of(4, "memory_max = \"32MiB\"");
     for bucket in BUCKETS {
-        let mut client = client(&cluster, bucket);
+        let mut client = cluster[0].resp_in(bucket);
         (0..KEYS).for_each(|number| client.insist(&[b"SET", &key(number), &value(number)]));
     }
     let flushes = |node: usize| cluster[node].get("/metrics").metric("torc_store_flushes_total");
     // The first segment of the log has all values, and is flushed once it is full.
-    let mut filler = client(&cluster, "redis");
+    let mut filler = cluster[0].resp_in("redis");
     eventually("the values are flushed", Duration::from_secs(120), || {
         for number in 0..8 {
             filler.insist(&[b"SET", &key(KEYS + number), &[0; 500_000]]);
@@ -52,7 +42,7 @@ fn restarted() -> Cluster {
     for work in ["anti_entropy", "scrub", "reaping"] {
         cluster[0].admin(work, r#"{"paused":true}"#);
     }
-    client(&cluster, "strong").insist(&[b"GET", b"none"]);
+    cluster[0].resp_in("strong").insist(&[b"GET", b"none"]);
     eventually("the upkeep after the start is over", Duration::from_secs(60), || {
         let before = read_bytes(&cluster);
         std::thread::sleep(Duration::from_secs(2));
@@ -83,7 +73,7 @@ fn replies(client: &mut Resp, name: &str) -> Vec<Reply> {
 fn type_and_expiry_are_told_without_reading_the_value() {
     let cluster = restarted();
     let bytes_for_each_key = BUCKETS.map(|bucket| {
-        let mut client = client(&cluster, bucket);
+        let mut client = cluster[0].resp_in(bucket);
         let before = read_bytes(&cluster);
         assert_eq!(replies(&mut client, "EXISTS"), vec![Reply::Integer(1); KEYS]);
         assert!(

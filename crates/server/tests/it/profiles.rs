@@ -197,10 +197,7 @@ fn a_profile_acts_as_admin_only_if_the_flag_names_the_socket() {
 #[test]
 #[ignore = "takes seconds: cargo xtask ci tests"]
 fn the_configuration_finds_its_node_before_and_after_the_restart_that_gives_it_a_token() {
-    let mut cluster = Cluster::start(&Settings {
-        nodes: 1,
-        ..Settings::default()
-    });
+    let mut cluster = Cluster::of_one();
     let status = |cluster: &Cluster| {
         let mut command = Command::new(TORC);
         command.arg("status").env_clear().env("TORC_CONFIG", &cluster[0].config);
@@ -259,10 +256,7 @@ fn whatever_keeps_a_command_out_is_named_with_its_cure() {
     refused(&cluster, "--profile old status", &["tls_failed", "the profile's CA"]);
     run(&cluster, "--profile new status");
 
-    let unsecured = Cluster::start(&Settings {
-        nodes: 1,
-        ..Settings::default()
-    });
+    let unsecured = Cluster::of_one();
     let words = format!("--profile new --addr {} status", unsecured[0].http_address());
     refused(&cluster, &words, &["tls_failed", "not secured"]);
 }

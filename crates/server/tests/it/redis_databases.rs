@@ -82,11 +82,7 @@ fn an_available_database_0_refuses_counters_and_a_shared_bucket_is_warned_of() {
 }
 
 fn flushing_all(nodes: u16) -> Cluster {
-    Cluster::start(&Settings {
-        nodes,
-        top: "partitions = 16\nredis_flushall = \"all\"",
-        ..Settings::default()
-    })
+    Cluster::of(nodes, "partitions = 16\nredis_flushall = \"all\"")
 }
 
 #[test]
@@ -172,10 +168,7 @@ fn flushall_of_all_databases_is_refused_whole_where_it_cannot_be_done_whole() {
 #[test]
 #[ignore = "takes seconds: cargo xtask ci tests"]
 fn by_default_flushall_neither_leaves_nor_destroys_the_keys_of_other_databases() {
-    let cluster = Cluster::start(&Settings {
-        top: "redis = \"consistent\"",
-        ..Settings::default()
-    });
+    let cluster = Cluster::of(3, "redis = \"consistent\"");
     let mut own = cluster[0].database(0);
     let script = "EVAL return(redis.call('flushall')) 0";
     own.insist(&[b"SET", b"k", b"own"]);

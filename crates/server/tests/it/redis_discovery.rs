@@ -31,10 +31,7 @@ fn primary_of(cluster: &Cluster, nodes: &[usize]) -> usize {
 #[test]
 #[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn sentinel_and_cluster_name_the_leader_and_then_its_successor() {
-    let mut cluster = Cluster::start(&Settings {
-        top: "redis_cluster = true",
-        ..Settings::default()
-    });
+    let mut cluster = Cluster::of(3, "redis_cluster = true");
     assert_eq!(cluster[0].database(1).call("INCR n"), Reply::Integer(1));
     let first = primary_of(&cluster, &[0, 1, 2]);
     let others = [(first + 1) % 3, (first + 2) % 3];
@@ -65,10 +62,7 @@ fn sentinel_and_cluster_name_the_leader_and_then_its_successor() {
 #[test]
 #[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_node_without_a_majority_fails_its_health_check_and_answers_before_clients_give_up() {
-    let cluster = Cluster::start(&Settings {
-        top: "client_advertise = \"redis.example.com:6376\"",
-        ..Settings::default()
-    });
+    let cluster = Cluster::of(3, "client_advertise = \"redis.example.com:6376\"");
     let mut client = cluster[0].database(1);
     assert_eq!(client.call("INCR n"), Reply::Integer(1));
     assert_eq!(client.call("TORC.READY"), Reply::ok());
@@ -164,10 +158,7 @@ fn only_go_redis_is_redirected_when(cluster: &mut Cluster, goes: impl FnOnce(&mu
 #[test]
 #[ignore = "takes seconds: cargo xtask ci tests"]
 fn by_default_no_client_is_redirected() {
-    let mut cluster = Cluster::start(&Settings {
-        top: "redis_cluster = true",
-        ..Settings::default()
-    });
+    let mut cluster = Cluster::of(3, "redis_cluster = true");
     let named = named_by(&cluster[0]);
     let primary = cluster.nodes.iter().position(|node| node.resp_address() == named);
     let primary = primary.expect("a node is named");
@@ -182,11 +173,10 @@ fn by_default_no_client_is_redirected() {
 #[test]
 #[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_node_redirects_go_redis_before_it_stops_or_leaves() {
-    let mut cluster = Cluster::start(&Settings {
-        nodes: 4,
-        top: "redis_cluster = true\nredis_cluster_redirects = true\npartitions = 8",
-        ..Settings::default()
-    });
+    let mut cluster = Cluster::of(
+        4,
+        "redis_cluster = true\nredis_cluster_redirects = true\npartitions = 8",
+    );
     let stopped = only_go_redis_is_redirected_when(&mut cluster, |cluster, primary| cluster[primary].stop());
     cluster[stopped].start();
     cluster.await_ready();

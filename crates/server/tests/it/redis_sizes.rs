@@ -3,15 +3,7 @@
 
 use std::time::Duration;
 
-use crate::harness::{Cluster, Reply, Resp, Settings, command, eventually};
-
-fn cluster_with(nodes: u16, top: &str) -> Cluster {
-    Cluster::start(&Settings {
-        nodes,
-        top,
-        ..Settings::default()
-    })
-}
+use crate::harness::{Cluster, Reply, Resp, command, eventually};
 
 /// Sends so many GETs before it reads. Commands and replies both exceed what the sockets hold.
 fn get_in_one_pipeline(client: &mut Resp, count: usize) -> Vec<Reply> {
@@ -28,7 +20,7 @@ fn get_in_one_pipeline(client: &mut Resp, count: usize) -> Vec<Reply> {
 #[test]
 #[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_pipeline_that_is_sent_whole_is_answered_whole() {
-    let cluster = cluster_with(1, "memory_max = \"1GiB\"");
+    let cluster = Cluster::of(1, "memory_max = \"1GiB\"");
     for number in [0, 1] {
         let mut client = cluster[0].database(number);
         assert_eq!(get_in_one_pipeline(&mut client, 25_000).len(), 1);
@@ -39,7 +31,7 @@ fn a_pipeline_that_is_sent_whole_is_answered_whole() {
 #[test]
 #[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_pipeline_beyond_the_memory_ends_in_errors_that_name_the_limit() {
-    let cluster = cluster_with(1, "memory_max = \"32MiB\"");
+    let cluster = Cluster::of(1, "memory_max = \"32MiB\"");
     let replies = get_in_one_pipeline(&mut cluster[0].resp(), 75_000);
     let last = replies[replies.len() - 1].text();
     assert!(
@@ -64,7 +56,7 @@ fn transact(client: &mut Resp, commands: &[Vec<u8>]) -> Reply {
 #[test]
 #[ignore = "needs the processors to itself: cargo xtask ci large-commands"]
 fn a_transaction_takes_32_mib_of_commands_and_gives_64_mib_of_replies() {
-    let mut cluster = cluster_with(3, "memory_max = \"1GiB\"");
+    let mut cluster = Cluster::of(3, "memory_max = \"1GiB\"");
     let value = vec![b'v'; 1 << 20];
     let set = |at: usize| command(&[b"SET", format!("k{at}").as_bytes(), &value]);
     let sets: Vec<Vec<u8>> = (0..41).map(set).collect();
@@ -91,7 +83,7 @@ fn a_transaction_takes_32_mib_of_commands_and_gives_64_mib_of_replies() {
 #[test]
 #[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_value_above_the_limit_is_refused_by_its_name_and_the_connection_stays() {
-    let cluster = cluster_with(1, "");
+    let cluster = Cluster::of_one();
     for (number, limit) in [(0, 1 << 20), (1, 1 << 20), (2, 8 << 20)] {
         let mut client = cluster[0].database(number);
         for length in [limit + 1, 20 << 20, 70 << 20] {

@@ -3,7 +3,7 @@
 use std::io::ErrorKind;
 use std::time::Duration;
 
-use crate::harness::{Cluster, Node, Reply, Resp, Settings, eventually};
+use crate::harness::{Cluster, Node, Reply, Resp, eventually};
 
 fn subscribed(node: &Node, command: &str) -> Resp {
     let mut client = node.resp();
@@ -78,10 +78,7 @@ fn transactions_and_scripts_count_the_subscribers_of_all_nodes() {
 #[test]
 #[ignore = "takes seconds: cargo xtask ci tests"]
 fn the_event_of_the_longest_key_reaches_patterns() {
-    let cluster = Cluster::start(&Settings {
-        nodes: 1,
-        ..Settings::default()
-    });
+    let cluster = Cluster::of_one();
     let mut client = cluster[0].database(1);
     assert_eq!(client.call("CONFIG SET notify-keyspace-events K$"), Reply::ok());
     let mut listener = subscribed(&cluster[0], "PSUBSCRIBE *");

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::harness::{Cluster, Reply, Resp, Settings, eventually};
+use crate::harness::{Cluster, Reply, Resp, eventually};
 
 const TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -175,11 +175,7 @@ fn a_cache_keeps_to_its_size_while_each_node_dies() {
 
 /// A node whose clients are served by two threads.
 fn one_node() -> Cluster {
-    Cluster::start(&Settings {
-        nodes: 1,
-        top: "shards = 3",
-        ..Settings::default()
-    })
+    Cluster::of(1, "shards = 3")
 }
 
 /// The next line of MONITOR, without its time and its client's address.

@@ -144,10 +144,7 @@ fn waiting_is_not_idling_but_a_subscriber_must_read() {
 #[test]
 #[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_client_that_has_sent_all_gets_its_replies_and_costly_messages_come_in_order() {
-    let cluster = Cluster::start(&Settings {
-        nodes: 1,
-        ..Settings::default()
-    });
+    let cluster = Cluster::of_one();
     let mut listener = cluster[0].resp();
     let pattern = "*".repeat(1_000);
     let channel = "c".repeat(1_000);
@@ -175,10 +172,7 @@ fn a_client_that_has_sent_all_gets_its_replies_and_costly_messages_come_in_order
 #[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn messages_that_have_waited_for_too_much_matching_reach_channels_without_it() {
     const COUNT: usize = 15_000;
-    let cluster = Cluster::start(&Settings {
-        nodes: 1,
-        ..Settings::default()
-    });
+    let cluster = Cluster::of_one();
     let mut of_patterns = cluster[0].resp();
     let mut of_channel = cluster[0].resp();
     let slow = "a".repeat(900);
@@ -311,11 +305,7 @@ fn subscribers_that_do_not_read_hold_up_no_other() {
 #[test]
 #[ignore = "takes seconds: cargo xtask ci tests"]
 fn blocked_commands_and_watches_follow_their_database_to_another_bucket() {
-    let cluster = Cluster::start(&Settings {
-        nodes: 1,
-        top: "shards = 2",
-        ..Settings::default()
-    });
+    let cluster = Cluster::of(1, "shards = 2");
     let node = &cluster[0];
     cluster.make_bucket("split", r#"{"mode":"consistent","groups":2}"#);
     cluster.make_bucket("loose", r#"{"mode":"available","conflict":"lww"}"#);

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use rustix::process::Signal;
 
-use crate::harness::{Cluster, Node, Reply, Resp, Settings, eventually};
+use crate::harness::{Cluster, Node, Reply, Resp, eventually};
 
 const CLIENTS: usize = 4;
 
@@ -212,10 +212,7 @@ fn the_first_client_of_a_restarted_node_is_served() {
 #[test]
 #[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_node_that_stops_answers_the_pipeline_that_is_on_its_way_and_no_later_one() {
-    let mut cluster = Cluster::start(&Settings {
-        nodes: 1,
-        ..Settings::default()
-    });
+    let mut cluster = Cluster::of_one();
     // A busy machine may hold the client up for too long.
     let is_answered = (0..6).any(|_| {
         let address = cluster[0].resp_address();

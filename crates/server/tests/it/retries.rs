@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::harness::{Cluster, Settings, eventually};
+use crate::harness::{Cluster, eventually};
 
 const ID: (&str, &str) = ("torc-request-id", "order-1");
 
@@ -66,11 +66,7 @@ pub fn an_id_stands_for_one_value_of_one_key(cluster: &Cluster) {
 #[ignore = "takes seconds: cargo xtask ci tests"]
 fn the_log_says_whose_slow_request_it_was_and_of_which_key() {
     for top in ["slow_ms = 50\nshards = 1", "slow_ms = 50\nshards = 2"] {
-        let cluster = Cluster::start(&Settings {
-            nodes: 1,
-            top,
-            ..Settings::default()
-        });
+        let cluster = Cluster::of(1, top);
         cluster[0].faults(r#"{"fsync":"slow","fsync_ms":100}"#);
         cluster[0].ask("PUT", "/v1/kv/default/order", &[ID], b"tea").expect(204);
         cluster[0].resp().call("MSET first 1 second 2");

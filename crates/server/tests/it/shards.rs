@@ -162,11 +162,7 @@ fn what_was_asked_before_a_stop_is_answered_on_every_shard() {
 #[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_client_knows_which_of_its_commands_a_stopped_node_has_run() {
     for shards in ["shards = 1", "shards = 3"] {
-        let mut cluster = Cluster::start(&Settings {
-            nodes: 1,
-            top: shards,
-            ..Settings::default()
-        });
+        let mut cluster = Cluster::of(1, shards);
         let mut client = cluster[0].resp();
         let pipeline = "APPEND k v\r\n".repeat(20_000);
         client.send_raw(pipeline.as_bytes()).expect("the node reads");

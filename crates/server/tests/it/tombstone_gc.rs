@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::harness::{Cluster, Reply, Settings, eventually};
+use crate::harness::{Cluster, Reply, eventually};
 
 /// Makes the time for which all replicas must have held a deletion short enough for a test.
 fn make_quick(cluster: &Cluster, nodes: usize) {
@@ -157,11 +157,7 @@ fn the_space_of_what_was_deleted_comes_back() {
     const NAME_BYTES: usize = 2_000;
     // Less garbage is not worth a merge.
     const LEFT_BYTES_MAX: u64 = 4 << 20;
-    let cluster = Cluster::start(&Settings {
-        nodes: 1,
-        top: "memory_max = \"64 MiB\"\n",
-        ..Settings::default()
-    });
+    let cluster = Cluster::of(1, "memory_max = \"64 MiB\"\n");
     make_quick(&cluster, 1);
     cluster[0].admin("reaping", r#"{"bytes_per_second":67108864}"#);
     let mut resp = cluster[0].resp();

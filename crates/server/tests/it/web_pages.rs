@@ -4,19 +4,12 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::time::Duration;
 
-use crate::harness::{Cluster, Reply, Settings, eventually};
-
-fn one_node() -> Cluster {
-    Cluster::start(&Settings {
-        nodes: 1,
-        ..Settings::default()
-    })
-}
+use crate::harness::{Cluster, Reply, eventually};
 
 /// A page may send any text to any port: browsers put a head before it, and what follows the head used to be run.
 #[test]
 fn a_page_that_posts_commands_to_the_redis_port_runs_none_of_them() {
-    let cluster = one_node();
+    let cluster = Cluster::of_one();
     let mut resp = cluster[0].resp();
     assert_eq!(resp.call("SET k v"), Reply::ok());
     let address = cluster[0].resp_address();
@@ -43,7 +36,7 @@ fn a_page_that_posts_commands_to_the_redis_port_runs_none_of_them() {
 
 #[test]
 fn a_page_of_another_origin_is_refused_and_everybody_else_is_not() {
-    let cluster = one_node();
+    let cluster = Cluster::of_one();
     let put = br#"{"operations":[{"op":"put","bucket":"default","key":"k","value":"aGk="}]}"#;
     let batch = |headers: &[(&str, &str)]| cluster[0].ask("POST", "/v1/batch", headers, put).status;
     assert_eq!(
@@ -67,7 +60,7 @@ fn a_page_of_another_origin_is_refused_and_everybody_else_is_not() {
 /// A page's own name may be made to lead to this machine: then the browser takes the node for the page's own server.
 #[test]
 fn a_name_that_anybody_could_own_does_not_lead_to_a_node_that_serves_its_machine_alone() {
-    let cluster = one_node();
+    let cluster = Cluster::of_one();
     let port = cluster[0].base_port + 2;
     let ask = |host: &str| {
         let mut stream = TcpStream::connect(cluster[0].http_address()).expect("the node takes clients");

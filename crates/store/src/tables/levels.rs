@@ -158,7 +158,6 @@ fn next_range(tree: &Tree, space: u64) -> Option<Leveled> {
 #[cfg(test)]
 mod tests {
     use std::ops::Range;
-    use std::time::Instant;
 
     use bytes::Bytes;
     use tempfile::TempDir;
@@ -167,8 +166,6 @@ mod tests {
     use super::*;
     use crate::base::testing::directory;
     use crate::disk::page_cache::Wait;
-    use crate::tables::lookup::NEWEST;
-    use crate::tables::writes::merge_by;
 
     const TABLE_BYTES: u64 = 16 << 10;
     /// The names of one flush: about a table.
@@ -234,33 +231,6 @@ mod tests {
         assert!(current.unmerged < FIRST_TABLES.into());
         for number in 0..flushes * FLUSHED {
             assert_eq!(tables.get(&name(number), Wait::Always), Ok(Some(value(number))));
-        }
-    }
-
-    #[test]
-    #[ignore = "no test: a measurement"]
-    fn time_of_many_tables() {
-        for count in [1_000, 4_000, 16_000] {
-            let (dir, tables) = small_tables();
-            write(&tables, 0..count * FLUSHED, 0..0);
-            let cut = |tree: &lsm_tree::AnyTree| tree.major_compact(TABLE_BYTES * 3 / 4, NEWEST);
-            assert!(merge_by(&tables.records, cut).expect("merged"));
-            drop(tables);
-            let began = Instant::now();
-            let tables = Tables::open(dir.path(), 1 << 20).expect("opened");
-            let opening = began.elapsed();
-            let count = tables.records.read().tree.table_count();
-            tables
-                .flush([Ok((name(0), Some(value(1))))].into_iter())
-                .expect("flushed");
-            // With so large a first level, the flushed table goes into the last one.
-            let strategy = Leveled::default().with_l0_threshold(1).with_table_target_size(1 << 30);
-            let began = Instant::now();
-            assert!(merge(&tables.records, strategy).expect("merged"));
-            println!(
-                "{count} tables: {opening:?} to open, {:?} to merge one",
-                began.elapsed()
-            );
         }
     }
 

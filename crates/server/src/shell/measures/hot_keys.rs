@@ -204,24 +204,4 @@ mod tests {
         hot.record(BucketId(2), &name(1), Time(1));
         assert_eq!(hot.busiest(Time(2)).len(), 2);
     }
-
-    /// `cargo test --release -p torc --bin torc hot_keys -- --ignored --nocapture` prints what a request costs.
-    #[test]
-    #[ignore = "no test: a measurement"]
-    fn what_a_request_costs() {
-        let mut hot = HotKeys::default();
-        let keys: Vec<Bytes> = (0..10_000).map(name).collect();
-        let begun = std::time::Instant::now();
-        let rounds = 5_000_000_usize;
-        for round in 0..rounds {
-            // Mostly one of a few keys, else any.
-            let at = if round % 3 == 0 {
-                round * 7_919 % keys.len()
-            } else {
-                round % 20
-            };
-            hot.record(BUCKET, &keys[at], Time(1));
-        }
-        println!("{:.1} ns a request", begun.elapsed().as_nanos() as f64 / rounds as f64);
-    }
 }

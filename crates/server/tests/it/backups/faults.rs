@@ -97,7 +97,7 @@ fn a_cancelled_restore_leaves_nothing_and_a_bucket_without_a_quorum_is_named() {
 fn a_folder_that_is_gone_or_full_costs_no_earlier_backup() {
     let Some(disk) = SmallDisk::mount(16) else { return };
     let folder = disk.path.join("backups");
-    let cluster = start(1, &format!("partitions = 16\nbackup.to = {folder:?}"));
+    let cluster = Cluster::of(1, &format!("partitions = 16\nbackup.to = {folder:?}"));
     fill(&cluster[0], 0..5_000, 0);
     assert_has(&refused(&cluster, "backup now"), "create or mount it at every node");
     std::fs::create_dir(&folder).expect("a folder");

@@ -3,12 +3,6 @@
 use super::*;
 use crate::harness::Resp;
 
-fn client_of(cluster: &Cluster, bucket: &str) -> Resp {
-    let mut redis = cluster[0].resp();
-    assert_eq!(redis.call(&format!("TORC.USE {bucket}")), Reply::ok());
-    redis
-}
-
 /// Runs commands that `; ` separates, and joins their replies likewise.
 fn ask(redis: &mut Resp, lines: &str) -> String {
     let reply = |line| match redis.call(line) {
@@ -29,18 +23,18 @@ fn chosen_keys_come_back_and_replace_only_when_asked() {
     // More than a page of an available bucket; in a consistent one, more than a piece.
     let fields = String::from_iter((0..450).map(|number| format!(" f{number} {}", "x".repeat(3_000))));
     for bucket in buckets {
-        let mut redis = client_of(&cluster, bucket);
+        let mut redis = cluster[0].resp_in(bucket);
         ask(&mut redis, &format!("HSET a:hash{fields}; EXPIRE a:hash 9000"));
         ask(
             &mut redis,
             "SET a:gone old EX 9000; SET a:changed old; PERSIST a:changed; SET b old",
         );
     }
-    ask(&mut client_of(&cluster, "merging"), "INCRBY a:count 7; SADD a:set x");
+    ask(&mut cluster[0].resp_in("merging"), "INCRBY a:count 7; SADD a:set x");
     back_up(&cluster);
 
     for bucket in buckets {
-        let mut redis = client_of(&cluster, bucket);
+        let mut redis = cluster[0].resp_in(bucket);
         let restore = |flags: &str| format!("restore latest --bucket {bucket} --yes {flags}");
         ask(
             &mut redis,
@@ -61,7 +55,7 @@ fn chosen_keys_come_back_and_replace_only_when_asked() {
         assert_eq!(redis.call("TTL a:changed"), Reply::Integer(-1));
         assert!(matches!(redis.call("TTL a:hash"), Reply::Integer(8_000..=9_001)));
     }
-    let mut merging = client_of(&cluster, "merging");
+    let mut merging = cluster[0].resp_in("merging");
     assert_eq!(ask(&mut merging, "INCR a:count; SMEMBERS a:set"), "8; x");
     let told = refused(&cluster, "restore latest --bucket plain --prefix c --yes");
     assert_has(&told, "no key with that prefix");
@@ -99,8 +93,8 @@ fn a_restore_until_a_moment_takes_single_keys_and_spares_available_buckets() {
     let target = Target::new();
     let cluster = target.cluster(1, "");
     cluster.make_bucket("carts", r#"{"conflict":"lww"}"#);
-    let mut carts = client_of(&cluster, "carts");
-    let mut strong = client_of(&cluster, "strong");
+    let mut carts = cluster[0].resp_in("carts");
+    let mut strong = cluster[0].resp_in("strong");
     ask(&mut carts, "SET ana saved");
     ask(&mut strong, "MSET price saved stock saved");
     back_up(&cluster);
@@ -113,6 +107,6 @@ fn a_restore_until_a_moment_takes_single_keys_and_spares_available_buckets() {
     assert_eq!(ask(&mut strong, "MGET price stock"), "before after");
     let told = run(&cluster, &restore("--all"));
     assert_has(&told["notes"].to_string(), "'carts' is available");
-    assert_eq!(ask(&mut client_of(&cluster, "carts"), "GET ana"), "before");
-    assert_eq!(ask(&mut client_of(&cluster, "strong"), "GET stock"), "before");
+    assert_eq!(ask(&mut cluster[0].resp_in("carts"), "GET ana"), "before");
+    assert_eq!(ask(&mut cluster[0].resp_in("strong"), "GET stock"), "before");
 }

@@ -51,7 +51,7 @@ impl Target {
     }
 
     pub fn cluster(&self, nodes: u16, more: &str) -> Cluster {
-        start(nodes, &self.settings(more))
+        Cluster::of(nodes, &self.settings(more))
     }
 
     /// Gives the manifests the version that the previous release writes. The backups must hold nothing that is new.
@@ -80,14 +80,6 @@ impl Target {
         files.sort_by_cached_key(|path| std::cmp::Reverse(path.metadata().map_or(0, |file| file.len())));
         files
     }
-}
-
-fn start(nodes: u16, top: &str) -> Cluster {
-    Cluster::start(&Settings {
-        nodes,
-        top,
-        ..Settings::default()
-    })
 }
 
 /// Runs `torc` at the first node that is up.

@@ -1,25 +1,11 @@
 //! A backup that each release has written still restores. See `releases/README.md`.
 
-use std::process::Command;
-
 use super::*;
 use crate::harness::write_secret;
+use crate::releases::fixtures::{pack, unpack_into};
 
 const RELEASES: [&str; 2] = ["0.3.0", "0.4.0"];
 const BUCKETS: [&str; 4] = ["default", "redis", "strong", "ddb.Orders"];
-
-fn archive_of(release: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../../releases/{release}/backup.tar.gz"))
-}
-
-fn tar(verb: &str, release: &str, target: &Target, names: &[&str]) {
-    let mut tar = Command::new("tar");
-    tar.args(["--owner=0", "--group=0", verb])
-        .arg(archive_of(release))
-        .args(names)
-        .current_dir(&target.0);
-    done(&tar.output().expect("tar is installed"));
-}
 
 fn cluster_with_key(target: &Target) -> Cluster {
     let key = target.0.path().join("key");
@@ -32,7 +18,7 @@ fn cluster_with_key(target: &Target) -> Cluster {
 fn the_backup_of_each_release_restores() {
     for release in RELEASES {
         let target = Target::new();
-        tar("-xzf", release, &target, &[]);
+        unpack_into(target.0.path(), release, "backup", &[]);
         let expected = std::fs::read(target.0.path().join("expected.json")).expect("a file");
         let expected: [BTreeSet<String>; 4] = serde_json::from_slice(&expected).expect("records");
         let cluster = cluster_with_key(&target);
@@ -54,7 +40,6 @@ fn the_backup_of_each_release_restores() {
 fn store_a_backup() {
     let target = Target::new();
     let release = env!("CARGO_PKG_VERSION");
-    assert!(!archive_of(release).exists(), "a fixture is never changed");
     let cluster = cluster_with_key(&target);
     create_orders(&cluster[0]);
     for (round, name) in [(0, "a"), (1, "b")] {
@@ -77,5 +62,5 @@ fn store_a_backup() {
     }
     let expected = json!(BUCKETS.map(|bucket| exported(&cluster, bucket)));
     std::fs::write(target.0.path().join("expected.json"), expected.to_string()).expect("written");
-    tar("-czf", release, &target, &["--exclude=key", "."]);
+    pack(target.0.path(), release, "backup", &["--exclude=key", "."]);
 }

@@ -7,7 +7,7 @@ use torc_frontends::findings::table;
 use super::{
     CONSISTENT_COUNT, COUNT, REPAIR_TIME_MAX, files_with, flip, metric, newest_segment, read_all, value, written,
 };
-use crate::harness::{Cluster, Settings, eventually, torc_with};
+use crate::harness::{Cluster, eventually, torc_with};
 use crate::health::come;
 
 /// Flips a bit in each copy of a value that a stopped node has in its tables or value files.
@@ -85,11 +85,7 @@ fn bad_values_at_all_nodes_cost_one_fetch_each_and_one_without_a_good_copy_is_re
 #[test]
 #[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_lost_key_that_cannot_expire_is_a_finding_and_holds_up_no_other_key() {
-    let mut cluster = Cluster::start(&Settings {
-        nodes: 1,
-        top: "partitions = 16\nmemory_max = \"32MiB\"",
-        ..Settings::default()
-    });
+    let mut cluster = Cluster::of(1, "partitions = 16\nmemory_max = \"32MiB\"");
     let mut redis = cluster[0].database(1);
     redis.insist(&[b"TORC.HOLDEXPIRY", b"600000"]);
     redis.insist(&[b"SET", b"{a}lost", &value(40), b"PX", b"1"]);

@@ -1,13 +1,12 @@
 //! Imports over hashes that have lost all their fields.
 
-use super::one_node;
-use crate::harness::{done, torc, torc_with};
+use crate::harness::{Cluster, done, torc, torc_with};
 
 /// A hash keeps its head when it loses its last field. That head hid an older string, and gave a set its type.
 #[test]
 #[ignore = "takes seconds: cargo xtask ci tests"]
 fn an_import_replaces_an_emptied_hash_and_leaves_one_with_a_field_alone() {
-    let cluster = one_node();
+    let cluster = Cluster::of_one();
     for conflict in ["lww", "merge"] {
         cluster.make_bucket(conflict, &format!(r#"{{"conflict":"{conflict}"}}"#));
         let mut resp = cluster[0].resp();

@@ -6,7 +6,6 @@ use std::process::{Command, Output};
 use std::thread;
 use std::time::Duration;
 
-use super::one_node;
 use crate::harness::{Cluster, Reply, Resp, TORC, done, err, eventually, torc, torc_with};
 
 const KEYS: usize = 2_500;
@@ -52,12 +51,6 @@ pub fn relayed(cluster: &Cluster, words: &[&str], mut before: impl FnMut(usize))
         drop(node.shutdown(Shutdown::Both));
     }
     running.join().expect("torc has run")
-}
-
-fn connect(cluster: &Cluster, bucket: &str) -> Resp {
-    let mut redis = cluster[0].resp();
-    assert_eq!(redis.call(&format!("TORC.USE {bucket}")), Reply::ok());
-    redis
 }
 
 fn write(redis: &mut Resp, line: &str) {
@@ -107,22 +100,22 @@ fn contents(redis: &mut Resp) -> Vec<String> {
 
 /// Lets `change` write after the first pages of an export. The export must then equal the changed bucket.
 fn check_export_across(settings: &str, change: impl Fn(&Cluster, &mut Resp)) {
-    let cluster = one_node();
+    let cluster = Cluster::of_one();
     cluster.make_bucket("source", settings);
     cluster.make_bucket("copy", r#"{"mode":"consistent"}"#);
-    let mut source = connect(&cluster, "source");
+    let mut source = cluster[0].resp_in("source");
     write_keys(&mut source, "old");
     write_collections(&mut source);
     let before = contents(&mut source);
     let export = relayed(&cluster, &["export", "source"], |part| {
         if part == 5 {
-            change(&cluster, &mut connect(&cluster, "source"));
+            change(&cluster, &mut cluster[0].resp_in("source"));
         }
     });
     assert!(!err(&export).contains("warning"), "{}", err(&export));
     done(&torc_with(&cluster, 0, &["import", "copy"], done(&export).as_bytes()));
-    let mut copy = connect(&cluster, "copy");
-    let after = contents(&mut connect(&cluster, "source"));
+    let mut copy = cluster[0].resp_in("copy");
+    let after = contents(&mut cluster[0].resp_in("source"));
     assert!(after != before, "nothing has changed during the export");
     assert!(contents(&mut copy) == after, "the copy differs");
     assert_eq!(copy.call("FCALL seven 0"), Reply::Integer(7));
@@ -183,7 +176,7 @@ pub(super) fn split(cluster: &Cluster, bucket: &str, groups: usize) {
 }
 
 fn token(cluster: &Cluster, bucket: &str, lock: &str) -> i64 {
-    let mut redis = connect(cluster, bucket);
+    let mut redis = cluster[0].resp_in(bucket);
     let mut token = 0;
     eventually("the lock is taken", Duration::from_secs(60), || {
         token = redis
@@ -201,7 +194,7 @@ fn token(cluster: &Cluster, bucket: &str, lock: &str) -> i64 {
 #[test]
 #[ignore = "takes seconds: cargo xtask ci tests"]
 fn tokens_keep_rising_after_an_import_even_of_no_key_or_of_old_ones() {
-    let cluster = one_node();
+    let cluster = Cluster::of_one();
     let cases = [(0, true, 0), (0, false, 0), (2, true, 1_i64 << 47), (2, false, 1 << 38)];
     for (number, (groups, has_key, jump)) in cases.into_iter().enumerate() {
         let [source, copy] = ["source", "copy"].map(|name| format!("{name}{number}"));
@@ -209,7 +202,7 @@ fn tokens_keep_rising_after_an_import_even_of_no_key_or_of_old_ones() {
             cluster.make_bucket(bucket, &format!(r#"{{"mode":"consistent","groups":{groups}}}"#));
         }
         if has_key {
-            write(&mut connect(&cluster, &source), "SET setting 1");
+            write(&mut cluster[0].resp_in(&source), "SET setting 1");
         }
         let raise = format!("/v1/revision/{source}?from={jump}");
         eventually("the revision jumps", Duration::from_secs(60), || {

@@ -6,8 +6,8 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 
+use super::folder;
 use super::moments::{relayed, split};
-use super::{folder, one_node};
 use crate::dynamodb::new_table;
 use crate::harness::{Cluster, Node, Settings, done, err, torc};
 
@@ -31,7 +31,7 @@ fn put(node: &Node, table: &str, id: &str) {
 #[test]
 #[ignore = "takes seconds: cargo xtask ci tests"]
 fn all_tables_are_of_one_moment_across_transactions_and_the_first_split() {
-    let cluster = one_node();
+    let cluster = Cluster::of_one();
     let node = &cluster[0];
     let ids = Vec::from_iter((0..ITEMS).map(|id| id.to_string()));
     for table in ["Done", "Todo"] {
@@ -124,7 +124,7 @@ fn an_import_gives_new_tables_their_quotas_after_their_items() {
     let dir = folder();
     let path = dir.path().to_str().expect("text");
     let run = |cluster: &Cluster, line: &str| torc(cluster, &Vec::from_iter(line.split(' ')));
-    let old = one_node();
+    let old = Cluster::of_one();
     ask(&old[0], "CreateTable", &new_table("Orders"));
     put(&old[0], "Orders", "an item that is above the quota");
     done(&run(&old, "bucket set ddb.Orders --bytes-max 10 --requests-max 700"));
@@ -132,7 +132,7 @@ fn an_import_gives_new_tables_their_quotas_after_their_items() {
     done(&torc(&old, &["export", "--all", path]));
     drop(old);
 
-    let new = one_node();
+    let new = Cluster::of_one();
     let quota = |bucket: &str| {
         let view = new[0].json(&format!("/v1/buckets/{bucket}"));
         ["bytes_max", "requests_max"].map(|member| view[member].as_u64())

@@ -4,7 +4,7 @@ use std::fs::{self, File};
 use std::process::Command;
 use std::time::Duration;
 
-use super::{gzip, one_node};
+use super::gzip;
 use crate::harness::{Cluster, Reply, TORC, done, torc};
 
 const PEAK_MIB_MAX: u64 = 200;
@@ -59,7 +59,7 @@ fn declaring(start: &[u8], length: usize) -> Vec<u8> {
 #[test]
 #[ignore = "slow: cargo xtask ci slow-tests"]
 fn a_snapshot_loses_only_the_keys_that_are_too_large() {
-    let cluster = one_node();
+    let cluster = Cluster::of_one();
     let file = [
         gzip("REDIS0011"),
         packed(declaring(b"\x00\x06string", 256 * MIB), "x", 256, ""),
@@ -86,13 +86,13 @@ fn a_stream_with_too_many_pending_entries_is_left_out() {
     let group = declaring(b"REDIS0009\x0f\x01s\0\0\0\0\x01\x01g\0\0", 96 * MIB);
     let file = packed(group, [0; 25], 96, b"\0\x00\x05small\x01v\xff\0\0\0\0\0\0\0\0");
     let told = ["100000000 pending entries", "keys loaded: 1"];
-    fails_in_bounds(&one_node(), "load strong input.gz", &file, &told);
+    fails_in_bounds(&Cluster::of_one(), "load strong input.gz", &file, &told);
 }
 
 #[test]
 #[ignore = "needs Linux, and an optimised build: cargo xtask ci optimised-tests"]
 fn a_logged_write_that_is_too_large_stops_the_load_or_is_left_out() {
-    let cluster = one_node();
+    let cluster = Cluster::of_one();
     std::os::unix::fs::symlink("input.gz", cluster.dir.path().join("appendonly.aof")).expect("linked");
     let file = [
         gzip("*2\r\n$6\r\nSELECT\r\n$1\r\n0\r\n"),
@@ -121,7 +121,7 @@ fn a_logged_write_that_is_too_large_stops_the_load_or_is_left_out() {
 #[test]
 #[ignore = "needs Linux, and an optimised build: cargo xtask ci optimised-tests"]
 fn a_row_of_countless_cells_is_refused_and_delimiters_in_quotes_do_not_count() {
-    let cluster = one_node();
+    let cluster = Cluster::of_one();
     for (file, told) in [
         (packed("key,value\n", ",", 40, ""), "32768 cells"),
         (packed("{", r#""":0,"#, 1, r#""key":1}"#), "262144 members"),
@@ -139,13 +139,13 @@ fn a_row_of_countless_cells_is_refused_and_delimiters_in_quotes_do_not_count() {
 fn a_row_that_escapes_would_inflate_is_refused_before_it_becomes_json() {
     let file = packed("id,text\n1,", "\x01", 31, "\n");
     let told = ["more than 8388608 bytes as JSON"];
-    fails_in_bounds(&one_node(), "load strong input.gz --key id", &file, &told);
+    fails_in_bounds(&Cluster::of_one(), "load strong input.gz --key id", &file, &told);
 }
 
 #[test]
 #[ignore = "needs Linux, and an optimised build: cargo xtask ci optimised-tests"]
 fn an_import_parses_no_json_that_would_fill_its_memory() {
-    let cluster = one_node();
+    let cluster = Cluster::of_one();
     let objects = packed(r#"{"buckets":["#, r#"{"":0},"#, 1, "0]}");
     fs::create_dir(cluster.dir.path().join("all")).expect("made");
     fs::write(cluster.dir.path().join("all/settings.json.gz"), &objects).expect("written");

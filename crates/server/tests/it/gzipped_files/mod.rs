@@ -8,15 +8,8 @@ use std::process::Output;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 
-use crate::harness::{Cluster, Reply, Settings, done, err, torc, torc_with};
+use crate::harness::{Cluster, Reply, done, err, torc, torc_with};
 use crate::slips::RDB;
-
-fn one_node() -> Cluster {
-    Cluster::start(&Settings {
-        nodes: 1,
-        ..Settings::default()
-    })
-}
 
 fn gzip(content: impl AsRef<[u8]>) -> Vec<u8> {
     let mut encoder = GzEncoder::new(Vec::new(), Compression::default());
@@ -45,7 +38,7 @@ fn refused(outputs: [Output; 2], cause: &str) {
 #[test]
 #[ignore = "takes seconds: cargo xtask ci tests"]
 fn load_takes_all_members_and_nothing_of_a_stream_that_is_cut_or_damaged() {
-    let cluster = one_node();
+    let cluster = Cluster::of_one();
     let load = |bytes: &[u8]| both_ways(&cluster, &["load", "strong", "--json"], bytes);
     let rows = [gzip("key,value\na,1\n"), gzip("b,2\n")].concat();
     for whole in [&rows, &gzip(RDB)] {
@@ -76,7 +69,7 @@ fn load_takes_all_members_and_nothing_of_a_stream_that_is_cut_or_damaged() {
 #[test]
 #[ignore = "takes seconds: cargo xtask ci tests"]
 fn import_takes_an_export_and_a_whole_directory_after_gzip() {
-    let cluster = one_node();
+    let cluster = Cluster::of_one();
     let export = cluster.dir.path().join("export");
     let path = export.to_str().expect("text");
     done(&torc(&cluster, &["put", "strong", "k", "v"]));

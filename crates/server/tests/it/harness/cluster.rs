@@ -50,6 +50,20 @@ pub struct Cluster {
 }
 
 impl Cluster {
+    /// So many nodes, ready, with these lines before the tables of their `torc.toml`.
+    pub fn of(nodes: u16, top: &str) -> Self {
+        Self::start(&Settings {
+            nodes,
+            top,
+            ..Settings::default()
+        })
+    }
+
+    /// One node, ready.
+    pub fn of_one() -> Self {
+        Self::of(1, "")
+    }
+
     /// Three nodes, ready.
     pub fn of_three() -> Self {
         Self::start(&Settings::default())

@@ -113,6 +113,13 @@ impl Node {
         client
     }
 
+    /// A Redis client that uses a bucket.
+    pub fn resp_in(&self, bucket: &str) -> Resp {
+        let mut client = self.resp();
+        assert_eq!(client.call(&format!("TORC.USE {bucket}")), Reply::ok());
+        client
+    }
+
     pub fn resp(&self) -> Resp {
         self.key
             .as_ref()

@@ -19,12 +19,6 @@ fn one_node() -> Settings<'static> {
     }
 }
 
-fn client_of(cluster: &Cluster, bucket: &str) -> Resp {
-    let mut redis = cluster[0].resp();
-    assert_eq!(redis.call(&format!("TORC.USE {bucket}")), Reply::ok());
-    redis
-}
-
 fn run(redis: &mut Resp, lines: &[&str]) {
     for line in lines {
         let reply = redis.call(line);
@@ -38,7 +32,7 @@ fn import(cluster: &Cluster, words: &[&str], export: &str) -> Output {
 
 /// Each key's type, expiry and sorted content, as a Redis client reads them.
 fn contents(cluster: &Cluster, bucket: &str) -> BTreeMap<Vec<u8>, (String, Reply, Vec<String>)> {
-    let mut redis = client_of(cluster, bucket);
+    let mut redis = cluster[0].resp_in(bucket);
     let Reply::Array(keys) = redis.call("KEYS *") else {
         panic!("KEYS gives a list")
     };
@@ -77,7 +71,7 @@ fn assert_same(found: &BTreeMap<Vec<u8>, (String, Reply, Vec<String>)>, cluster:
 
 /// Fills a bucket with strings and hashes.
 fn fill(cluster: &Cluster, bucket: &str) {
-    let mut redis = client_of(cluster, bucket);
+    let mut redis = cluster[0].resp_in(bucket);
     let late = |key: &str| format!("PEXPIREAT {key} {LATE_MS}");
     run(
         &mut redis,
@@ -136,7 +130,7 @@ fn consistent_buckets_take_every_type_with_its_expiry() {
     cluster.split_strong(2);
     fill(&cluster, "redis");
     fill(&cluster, "votes");
-    let mut votes = client_of(&cluster, "votes");
+    let mut votes = cluster[0].resp_in("votes");
     let late = |key: &str| format!("PEXPIREAT {key} {LATE_MS}");
     run(
         &mut votes,
@@ -170,7 +164,7 @@ fn consistent_buckets_take_every_type_with_its_expiry() {
     for (source, keys) in [("redis", 10), ("votes", 15)] {
         let export = done(&torc(&cluster, &["export", source]));
         for target in ["whole", "strong"] {
-            let mut redis = client_of(&cluster, target);
+            let mut redis = cluster[0].resp_in(target);
             redis.insist(&[b"FLUSHDB"]);
             let told: Value =
                 serde_json::from_str(&done(&import(&cluster, &[target, "--json"], &export))).expect("JSON");
@@ -190,12 +184,12 @@ fn consistent_buckets_take_every_type_with_its_expiry() {
             assert_eq!(redis.call("HLEN large"), Reply::Integer(1_099));
         }
     }
-    assert_eq!(client_of(&cluster, "strong").call("INCR count"), Reply::Integer(43));
+    assert_eq!(cluster[0].resp_in("strong").call("INCR count"), Reply::Integer(43));
 
     // An export writes its pages in any order, so a key's head may follow its fields.
     let export = done(&torc(&cluster, &["export", "redis"]));
     let reversed = Vec::from_iter(export.lines().rev()).join("\n");
-    client_of(&cluster, "whole").insist(&[b"FLUSHDB"]);
+    cluster[0].resp_in("whole").insist(&[b"FLUSHDB"]);
     done(&import(&cluster, &["whole", "--partial"], &reversed));
     assert_same(&contents(&cluster, "whole"), &cluster, "redis");
 }
@@ -207,9 +201,9 @@ fn what_has_expired_since_the_export_is_not_imported() {
         buckets: &[("votes", r#"{"conflict":"merge"}"#)],
         ..one_node()
     });
-    client_of(&cluster, "strong").insist(&[b"FLUSHDB"]);
-    let mut votes = client_of(&cluster, "votes");
-    let mut redis = client_of(&cluster, "redis");
+    cluster[0].resp_in("strong").insist(&[b"FLUSHDB"]);
+    let mut votes = cluster[0].resp_in("votes");
+    let mut redis = cluster[0].resp_in("redis");
     run(&mut votes, &["INCR count", "SADD set a", "HINCRBY tally a 1"]);
     run(&mut redis, &["SET text a", "HSET hash a 1", "HSET mixed stays 1"]);
     run(&mut votes, &["EXPIRE count 5", "EXPIRE set 5", "EXPIRE tally 5"]);
@@ -248,7 +242,7 @@ fn sort_keys_and_siblings_are_refused_before_anything_is_imported() {
     let partial = torc(&cluster, &["import", "strong", file, "--partial"]);
     done(&partial);
     assert!(err(&partial).contains("sort key are left out: 1"), "{partial:?}");
-    assert_eq!(client_of(&cluster, "strong").call("KEYS *").text(), "plain");
+    assert_eq!(cluster[0].resp_in("strong").call("KEYS *").text(), "plain");
 }
 
 #[test]

@@ -2,8 +2,8 @@
 
 use std::process::Output;
 
+use super::load;
 use super::tunnels::node_with;
-use super::{load, one_node};
 use crate::harness::{Cluster, Reply, Resp, done, err};
 
 /// An RDB file with these strings in database 1.
@@ -45,7 +45,7 @@ fn strings(redis: &mut Resp) -> String {
 #[test]
 #[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_second_load_fails_unless_the_target_would_equal_the_source() {
-    let cluster = one_node();
+    let cluster = Cluster::of_one();
     let mut redis = cluster[0].database(1);
     let monday = snapshot(&[("balance", "100"), ("revoked", "1"), ("same", "1")]);
     let friday = snapshot(&[("balance", "5"), ("new", "1"), ("same", "1")]);
@@ -83,7 +83,7 @@ fn a_second_load_fails_unless_the_target_would_equal_the_source() {
 #[test]
 #[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_load_resumes_over_keys_of_every_type_and_sees_each_change() {
-    let cluster = one_node();
+    let cluster = Cluster::of_one();
     let mut redis = cluster[0].database(1);
     let many = String::from_iter((0..2_500).map(|number| format!(" {number}")));
     let lines = [
@@ -139,7 +139,7 @@ fn a_load_resumes_over_keys_of_every_type_and_sees_each_change() {
 fn a_shard_is_compared_and_replaced_only_within_its_slots() {
     // The slots of a and d are 15495 and 11298, and those of b and c are 3300 and 7365.
     let nodes = "one OWN@1 myself,master - 0 0 1 connected 0-8191\ntwo [::1]:1@1 master - 0 0 2 connected 8192-16383\n";
-    let cluster = one_node();
+    let cluster = Cluster::of_one();
     let mut redis = cluster[0].database(1);
     let from = |pairs: &[(&str, &str)], flags: &str| {
         let url = node_with(nodes, snapshot(pairs));
@@ -172,7 +172,7 @@ fn a_shard_is_compared_and_replaced_only_within_its_slots() {
 #[test]
 #[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_library_that_has_changed_fails_the_load_unless_it_is_replaced() {
-    let cluster = one_node();
+    let cluster = Cluster::of_one();
     let file = |answer: u8| {
         let text = format!("#!lua name=a\nredis.register_function('f',function() return {answer} end)");
         sealed(&[&[0xf5, 0x40, text.len() as u8], text.as_bytes()].concat())
@@ -193,7 +193,7 @@ fn a_library_that_has_changed_fails_the_load_unless_it_is_replaced() {
 #[test]
 #[ignore = "takes seconds: cargo xtask ci tests"]
 fn an_append_only_file_needs_an_empty_target_or_replaces_it() {
-    let cluster = one_node();
+    let cluster = Cluster::of_one();
     let mut redis = cluster[0].database(1);
     let path = cluster.dir.path().join("appendonly.aof");
     std::fs::write(

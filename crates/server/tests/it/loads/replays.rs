@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 use serde_json::Value;
 use torc_redis::wire;
 
-use super::{log, one_node};
+use super::log;
 use crate::harness::{Cluster, Reply, TORC, done, err, torc};
 
 const SNAPSHOT: &[u8] = b"REDIS0010\xff\0\0\0\0\0\0\0\0";
@@ -55,7 +55,7 @@ fn holds(cluster: &Cluster, story: &str) {
 #[test]
 #[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_write_whose_result_is_open_leaves_its_key_out_unless_a_later_one_replaces_it() {
-    let cluster = one_node();
+    let cluster = Cluster::of_one();
     for write in [
         "SORT ids BY w* ALPHA LIMIT 0 2 STORE page",
         "GEOSEARCHSTORE page places FROMLONLAT 1 1 BYRADIUS 50 km COUNT 1",
@@ -91,7 +91,7 @@ fn a_write_whose_result_is_open_leaves_its_key_out_unless_a_later_one_replaces_i
 #[test]
 #[ignore = "takes seconds: cargo xtask ci tests"]
 fn writes_that_torc_lacks_are_applied_by_their_effects() {
-    let cluster = one_node();
+    let cluster = Cluster::of_one();
     let lines = "RPUSH l 1 2 3 4 5 6 7 8; LMOVEM l m LEFT LEFT COUNT 2 OBO; LMOVEM l m LEFT LEFT EXACTLY 2 BULK; \
         LMOVEM l m RIGHT RIGHT COUNT 2 BULK; LMOVEM l m RIGHT RIGHT; PEXPIREAT m 9000000000000; \
         LMOVEM m m RIGHT RIGHT COUNT 99 OBO; \
@@ -119,7 +119,7 @@ fn writes_that_torc_lacks_are_applied_by_their_effects() {
 #[test]
 #[ignore = "takes seconds: cargo xtask ci tests"]
 fn the_log_of_a_shard_loads_after_a_migration_but_not_during_one() {
-    let cluster = one_node();
+    let cluster = Cluster::of_one();
     let begun = "MSET a 1 b 2 c 3; TRIMSLOTS RANGES 2 0 9 3000 4000; CLUSTER FLUSHSLOT 7365 SYNC; \
                  CLUSTER SYNCSLOTS ESTABLISH SOURCE id NAME job SLOTSRANGE 0 4000; SET {b}new 4";
     assert!(
@@ -135,7 +135,7 @@ fn the_log_of_a_shard_loads_after_a_migration_but_not_during_one() {
 #[test]
 #[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_check_refuses_what_the_node_would() {
-    let cluster = one_node();
+    let cluster = Cluster::of_one();
     done(&torc(
         &cluster,
         &["bucket", "set", "strong", "--value-bytes-max", "1024"],
@@ -166,7 +166,7 @@ fn a_check_refuses_what_the_node_would() {
 #[test]
 #[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_snapshot_of_valkey_may_be_compressed_and_have_writes_between_its_keys() {
-    let cluster = one_node();
+    let cluster = Cluster::of_one();
     let write = |line: &str| [&b"\xf2"[..], &log(&[line])].concat();
     let plain = [
         &b"VALKEY081\0\x01a\x011"[..],
@@ -236,7 +236,7 @@ fn serve(mut stream: &TcpStream) -> std::io::Result<()> {
 #[test]
 #[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_followed_server_is_asked_for_a_key_whose_value_is_open() {
-    let cluster = one_node();
+    let cluster = Cluster::of_one();
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
     let url = format!("redis://{}", listener.local_addr().expect("an address"));
     std::thread::spawn(move || {

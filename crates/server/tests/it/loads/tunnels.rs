@@ -6,8 +6,8 @@ use std::net::{SocketAddr, TcpListener, TcpStream};
 use socket2::{Domain, Socket, Type};
 use torc_redis::wire;
 
-use super::{load, one_node};
-use crate::harness::{Reply, done, err};
+use super::load;
+use crate::harness::{Cluster, Reply, done, err};
 
 /// Database 1 with the key `k`.
 const SNAPSHOT: &[u8] = b"REDIS0010\xfe\x01\x00\x01k\x01v\xff\0\0\0\0\0\0\0\0";
@@ -64,7 +64,7 @@ fn a_server_behind_a_tunnel_is_copied_alone_but_a_primary_that_is_down_is_an_err
     let closed = socket.local_addr().expect("an address").as_socket().expect("of IP");
     let other = format!("b {closed}@1 master - 0 0 2 connected 7 8192-16383\n");
     let own_slots = "- 0 0 1 connected 0-6 8-8191";
-    let cluster = one_node();
+    let cluster = Cluster::of_one();
     for nodes in [
         format!("{other}a OWN@1 myself,master {own_slots}"),
         format!("{other}a {closed}@1 master {own_slots}\nc OWN@1 myself,slave a 0 0 1 connected"),

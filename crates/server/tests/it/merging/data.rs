@@ -97,11 +97,7 @@ fn export(cluster: &Cluster, bucket: &str) -> String {
 
 #[test]
 fn a_merging_bucket_is_created_by_the_command_and_by_the_configuration() {
-    let cluster = Cluster::start(&Settings {
-        nodes: 1,
-        top: r#"buckets = [{ name = "redis", conflict = "merge" }]"#,
-        ..Settings::default()
-    });
+    let cluster = Cluster::of(1, r#"buckets = [{ name = "redis", conflict = "merge" }]"#);
     assert_eq!(
         run(&cluster, "bucket create votes --conflict merge")["conflict"],
         "merge"
@@ -290,10 +286,10 @@ fn an_import_of_all_creates_a_merging_bucket_or_converts_one() {
     run(&old, &format!("export --all {dir}"));
     drop(old);
 
-    let new = Cluster::start(&Settings {
-        top: r#"buckets = [{ name = "redis", conflict = "merge" }, { name = "votes", conflict = "lww" }]"#,
-        ..Settings::default()
-    });
+    let new = Cluster::of(
+        3,
+        r#"buckets = [{ name = "redis", conflict = "merge" }, { name = "votes", conflict = "lww" }]"#,
+    );
     let told = refused(&new, &format!("import --all {dir}"));
     assert!(
         told.contains("nothing was imported") && told.contains("--conflict merge"),

@@ -117,10 +117,7 @@ fn a_site_without_copies_backs_up_those_of_another() {
 #[test]
 #[ignore = "takes seconds: cargo xtask ci tests"]
 fn buckets_stay_when_a_site_joins_until_the_operator_chooses() {
-    let mut cluster = Cluster::start(&Settings {
-        top: "partitions = 4",
-        ..Settings::default()
-    });
+    let mut cluster = Cluster::of(3, "partitions = 4");
     cluster.make_bucket("local", r#"{"r":"local_quorum"}"#);
     let node = cluster.add();
     node.set("dc", r#""dc2""#);

@@ -3,25 +3,15 @@
 
 use serde_json::json;
 
-use super::fixtures::{pack, unpack_into};
-use crate::backups::{assert_has, back_up, run};
-use crate::etcd::{ETCD, Gateway, all_at, encoded, give_ports};
-use crate::harness::{Cluster, Settings};
-
-/// A node that is not started yet. It has its backups in `backups` beside its own directory.
-fn one_node() -> Cluster {
-    let cluster = Cluster::configure(&Settings {
-        nodes: 1,
-        top: "partitions = 4",
-        ..Settings::default()
-    });
-    cluster[0].set("backup.to", &format!("{:?}", cluster.dir.path().join("backups")));
-    give_ports(&cluster);
-    cluster
-}
+use super::fixtures::unpack_into;
+use super::merging::one_node;
+use crate::backups::{assert_has, run};
+use crate::etcd::{Gateway, all_at, give_ports};
+use crate::harness::Cluster;
 
 fn with_fixture(name: &str) -> Cluster {
     let mut cluster = one_node();
+    give_ports(&cluster);
     unpack_into(cluster.dir.path(), "0.4.0", "etcd", &[name]);
     cluster.start_all();
     cluster
@@ -60,35 +50,4 @@ fn the_incremental_backup_of_an_etcd_bucket_restores() {
         &format!("restore {} --bucket k8s --yes", id.as_str().expect("an ID")),
     );
     check_and_write_on(&cluster);
-}
-
-#[test]
-#[ignore = "no test: writes the fixture of etcd buckets"]
-fn store_an_etcd_bucket() {
-    let mut cluster = one_node();
-    std::fs::create_dir(cluster.dir.path().join("backups")).expect("a folder");
-    cluster.start_all();
-    cluster.make_bucket("k8s", ETCD);
-    let mut client = Gateway::at(&cluster[0], "k8s");
-    client.pairs(0);
-    for (key, value) in [("flushed", "1"), ("flushed", "2"), ("gone", "1")] {
-        client.put(key, value);
-    }
-    client.ask("lease/grant", &json!({"ID": 7, "TTL": 9_000_000_000_u64}));
-    client.ask(
-        "kv/put",
-        &json!({"key": encoded("leased"), "value": encoded("x"), "lease": 7}),
-    );
-    back_up(&cluster);
-    // A start flushes the log.
-    cluster.stop_all();
-    cluster.start_all();
-    let mut client = Gateway::at(&cluster[0], "k8s");
-    client.pairs(0);
-    client.ask("kv/deleterange", &json!({ "key": encoded("gone") }));
-    assert_eq!(client.put("logged", "1"), 7);
-    client.ask("kv/compaction", &json!({"revision": 3}));
-    back_up(&cluster);
-    cluster.stop_all();
-    pack(cluster.dir.path(), "0.4.0", "etcd", &["n1", "backups"]);
 }

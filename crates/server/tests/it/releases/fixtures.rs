@@ -11,7 +11,7 @@ use tempfile::TempDir;
 
 use super::questions::{Client, Expected};
 use super::{read, root};
-use crate::harness::{Cluster, Dev, Http, Resp, Settings, done, eventually, torc, usual_disk};
+use crate::harness::{Cluster, Dev, Http, Resp, done, eventually, torc, usual_disk};
 
 /// The releases that have one.
 const FIXTURES: [&str; 4] = ["0.2.0", "0.3.0", "0.4.0", "0.5.0"];
@@ -29,13 +29,13 @@ fn tar(verb: &str, archive: &Path, dir: &Path, files: &[&str]) {
 }
 
 /// Writes these files of `dir` into `releases/RELEASE/NAME.tar.gz`.
-pub(super) fn pack(dir: &Path, release: &str, name: &str, files: &[&str]) {
+pub fn pack(dir: &Path, release: &str, name: &str, files: &[&str]) {
     assert!(!archive(release, name).exists(), "a fixture is never changed");
     tar("-czf", &archive(release, name), dir, files);
 }
 
 /// Extracts these files of `releases/RELEASE/NAME.tar.gz`, or all if none is named.
-pub(super) fn unpack_into(dir: &Path, release: &str, name: &str, files: &[&str]) {
+pub fn unpack_into(dir: &Path, release: &str, name: &str, files: &[&str]) {
     tar("-xzf", &archive(release, name), dir, files);
 }
 
@@ -146,10 +146,7 @@ fn open_and_go_on(releases: &[&str]) {
 fn the_export_of_each_imports() {
     for release in FIXTURES {
         let (dir, expected) = unpack(release);
-        let cluster = Cluster::start(&Settings {
-            nodes: 1,
-            ..Settings::default()
-        });
+        let cluster = Cluster::of_one();
         let export = dir.path().join("export");
         done(&torc(&cluster, &["import", "--all", export.to_str().expect("UTF-8")]));
         let mut client = Client {
@@ -167,10 +164,7 @@ fn the_export_of_each_imports() {
 #[test]
 #[ignore = "needs git: cargo xtask ci tests"]
 fn the_version_names_release_commit_format_and_protocol() {
-    let cluster = Cluster::start(&Settings {
-        nodes: 1,
-        ..Settings::default()
-    });
+    let cluster = Cluster::of_one();
     let mut git = Command::new("git");
     let head = git.args(["rev-parse", "HEAD"]).current_dir(root()).output();
     let head = String::from_utf8(head.expect("git is installed").stdout).expect("text");

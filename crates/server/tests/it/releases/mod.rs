@@ -3,13 +3,13 @@
 
 mod etcd;
 mod etcd_and_counters;
-mod fixtures;
+pub mod fixtures;
 mod format_8;
 mod format_9;
 mod killed;
 mod lists;
 mod long_values;
-mod merging;
+pub mod merging;
 mod outages;
 mod questions;
 mod refused;

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use super::fixtures::{claim_ports, client_of, start_cluster, unpacked};
 use super::questions::Client;
-use crate::harness::{Cluster, Settings, done, torc};
+use crate::harness::{Cluster, done, torc};
 
 const RELEASES: [&str; 3] = ["0.3.0", "0.4.0", "0.5.0"];
 const ITEMS: i64 = 60;
@@ -138,11 +138,10 @@ fn its_backup_restores_into_a_new_cluster() {
 
 fn restore(release: &str) {
     let dir = unpacked(release, "tables");
-    let cluster = Cluster::start(&Settings {
-        nodes: 1,
-        top: &format!("partitions = 16\nbackup.to = {:?}", dir.path().join("backups")),
-        ..Settings::default()
-    });
+    let cluster = Cluster::of(
+        1,
+        &format!("partitions = 16\nbackup.to = {:?}", dir.path().join("backups")),
+    );
     let id = cluster[0].json("/v1/backup/list")["backups"][0]["id"].take();
     let id = id.as_str().expect("an ID");
     done(&torc(&cluster, &["restore", id, "--all", "--replace", "--yes"]));

@@ -11,7 +11,7 @@ use torc_frontends::findings::table;
 use crate::backups::{Target, back_up};
 use crate::dynamodb::{call, new_table, of_item};
 use crate::etcd::{self, Gateway, all_at, putting};
-use crate::harness::{Cluster, Node, Reply, Settings, done, err, eventually, on_a_terminal, torc};
+use crate::harness::{Cluster, Node, Reply, done, err, eventually, on_a_terminal, torc};
 use crate::health::come;
 
 const WAIT: Duration = Duration::from_secs(40);
@@ -90,10 +90,7 @@ fn top_shows_every_kind_of_bucket_and_who_asks_for_which_key_at_other_nodes() {
 
 #[test]
 fn client_list_tells_what_each_client_has_sent_and_when() {
-    let cluster = Cluster::start(&Settings {
-        nodes: 1,
-        ..Settings::default()
-    });
+    let cluster = Cluster::of_one();
     let mut busy = cluster[0].resp();
     let mut operator = cluster[0].resp();
     for _ in 0..7 {
@@ -257,10 +254,7 @@ fn a_request_that_the_node_runs_in_several_jobs_counts_once() {
 #[test]
 #[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_full_bucket_runs_a_script_to_its_end_once_it_has_written() {
-    let cluster = Cluster::start(&Settings {
-        nodes: 1,
-        ..Settings::default()
-    });
+    let cluster = Cluster::of_one();
     let mut client = cluster[0].database(1);
     (0..20).for_each(|_| client.insist(&[b"RPUSH", b"jobs", value().as_bytes()]));
     run(&cluster, "bucket set strong --bytes-max 50KB");

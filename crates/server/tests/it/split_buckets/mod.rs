@@ -23,11 +23,7 @@ use crate::harness::{Cluster, Reply, Resp, Settings, done, err, eventually, torc
 const SOON: Duration = Duration::from_secs(60);
 
 fn start(nodes: u16, groups: usize, more: &str) -> Cluster {
-    let cluster = Cluster::start(&Settings {
-        nodes,
-        top: &format!("partitions = 32\n{more}"),
-        ..Settings::default()
-    });
+    let cluster = Cluster::of(nodes, &format!("partitions = 32\n{more}"));
     cluster.split_strong(groups);
     cluster
 }

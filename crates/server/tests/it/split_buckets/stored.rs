@@ -1,55 +1,17 @@
 //! A split bucket that each release has stored and backed up still opens. See `releases/README.md`.
 
-use std::path::{Path, PathBuf};
-use std::process::Command;
-
 use super::*;
+use crate::releases::fixtures::unpack_into;
+use crate::releases::merging::one_node;
 
 const RELEASES: [&str; 2] = ["0.3.0", "0.4.0"];
-const WRITES: [&str; 8] = [
-    "MSET a 1 b 2 c 3 d 4",
-    "SET lease 5 EX 300000000",
-    "HSET hash field 6",
-    "HEXPIRE hash 300000000 FIELDS 1 field",
-    "SCRIPT FLUSH",
-    "SCRIPT LOAD return(7)",
-    "EVAL return(8) 1 b",
-    "DEL d",
-];
-
-fn archive_of(release: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../../releases/{release}/split.tar.gz"))
-}
-
-fn tar(verb: &str, release: &str, cluster: &Cluster, names: &[&str]) {
-    let mut tar = Command::new("tar");
-    tar.args(["--owner=0", "--group=0", verb]).arg(archive_of(release));
-    done(
-        &tar.args(names)
-            .current_dir(&cluster.dir)
-            .output()
-            .expect("tar is installed"),
-    );
-}
-
-fn one_node() -> Cluster {
-    let cluster = Cluster::configure(&Settings {
-        nodes: 1,
-        top: "partitions = 4",
-        ..Settings::default()
-    });
-    let target = cluster.dir.path().join("backups");
-    std::fs::create_dir(&target).expect("a folder");
-    cluster[0].set("backup.to", &format!("{target:?}"));
-    cluster
-}
 
 #[test]
 #[ignore = "takes seconds: cargo xtask ci tests"]
 fn the_split_bucket_of_each_release_opens_and_so_does_its_backup() {
     for release in RELEASES {
         let mut cluster = one_node();
-        tar("-xzf", release, &cluster, &[]);
+        unpack_into(cluster.dir.path(), release, "split", &[]);
         cluster.start_all();
         run(&cluster, "restore latest --bucket strong --as restored --yes");
         for bucket in ["strong", "restored"] {
@@ -93,30 +55,4 @@ fn the_split_bucket_of_each_release_opens_and_so_does_its_backup() {
         let (closed, open) = shards.split_last_chunk::<2>().expect("each group has a shard");
         assert_eq!((closed.concat().len(), open.concat().len()), (25 * closed.len(), 25));
     }
-}
-
-#[test]
-#[ignore = "no test: writes the fixture of this release"]
-fn store_a_split_bucket() {
-    let mut cluster = one_node();
-    let release = env!("CARGO_PKG_VERSION");
-    assert!(!archive_of(release).exists(), "a fixture is never changed");
-    cluster.start_all();
-    cluster.split_strong(2);
-    let mut redis = cluster[0].database(1);
-    WRITES
-        .iter()
-        .for_each(|line| assert!(!matches!(redis.call(line), Reply::Error(_)), "{line}"));
-    run(&cluster, "bucket set strong --groups 4 --pipeline-order key");
-    cluster.await_groups(|count| count == 4);
-    tables::create(&cluster[0]);
-    tables::put(&cluster[0], 0, 1);
-    run(&cluster, "bucket set ddb. --groups 2");
-    run(&cluster, "cluster wait --timeout 60");
-    run(&cluster, "backup now");
-    tables::put(&cluster[0], 1, 1);
-    redis.insist(&[b"RPUSH", b"list", &[b'x'; 5_000]]);
-    run(&cluster, "backup now");
-    cluster.stop_all();
-    tar("-czf", release, &cluster, &["n1", "backups"]);
 }

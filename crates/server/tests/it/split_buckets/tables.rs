@@ -144,11 +144,7 @@ fn check_that_siblings_refuse_each_others_numbers(node: &Node) {
 #[test]
 #[ignore = "slow: cargo xtask ci slow-tests"]
 fn tables_split_by_their_size_with_their_indexes_and_streams() {
-    let cluster = Cluster::start(&Settings {
-        nodes: 3,
-        top: "partitions = 32\ngroup_bytes_max = \"4MiB\"",
-        ..Settings::default()
-    });
+    let cluster = Cluster::of(3, "partitions = 32\ngroup_bytes_max = \"4MiB\"");
     let node = &cluster[0];
     let items = 25 * BATCHES as u64;
     let groups = || run(&cluster, "bucket show ddb.").matches("slots ").count();
@@ -213,10 +209,7 @@ fn tables_split_by_their_size_with_their_indexes_and_streams() {
 #[test]
 #[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_default_scan_of_several_groups_waits_for_a_leader_that_stalls() {
-    let cluster = Cluster::start(&Settings {
-        top: "partitions = 32",
-        ..Settings::default()
-    });
+    let cluster = Cluster::of(3, "partitions = 32");
     create(&cluster[0]);
     put(&cluster[0], 0, 10);
     run(&cluster, "bucket set ddb. --groups 4");

@@ -178,9 +178,3 @@ fn costs_of_long_values() {
 fn costs_of_long_values_at_full_scale() {
     println!("{:.2?}", Scaled::by(1).overwrite(megabytes(), 1));
 }
-
-#[test]
-#[ignore = "no test: a measurement; MEGABYTES sets its size"]
-fn rewrites_of_short_values() {
-    println!("{:.1}", Scaled::new().rewrites(megabytes(), 60 << 10));
-}
