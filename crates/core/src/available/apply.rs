@@ -98,10 +98,6 @@ fn incremented(key: &RecordKey, update: Registers, current: Option<&Arc<Record>>
     let steps = std::mem::take(&mut registers.shares);
     record.merge(&registers);
     for steps in steps.as_slice() {
-        if !update.resets.are_observed() {
-            increments::add(key, &mut record, *steps, site);
-            continue;
-        }
         // An expiry that has arrived since the read may have passed, and must not take these steps.
         let mut read =
             (update.base.as_deref().and_then(Record::as_lww)).map_or_else(LwwRecord::default, LwwRecord::expiry_alone);

@@ -6,7 +6,7 @@
 //! shares. Any other loss shows when the share comes back from elsewhere: after a move, a repair or an import.
 
 use crate::base::mutants::{Mutant, active};
-use crate::model::causality::{Lifetime, LwwRecord, Record, Share, Shares, Step, Timestamp, Writes};
+use crate::model::causality::{Lifetime, LwwRecord, Record, Share, Step, Timestamp, Writes};
 use crate::model::key::RecordKey;
 use crate::site::Site;
 
@@ -41,8 +41,8 @@ pub(crate) fn record_returned(key: &RecordKey, incoming: &Record, current: Optio
     }
 }
 
-/// As [`add`], for a share that follows observed removes. One that is wholly taken is replaced: if it went on, a `SET`
-/// elsewhere that is earlier than the new steps would erase them.
+/// Adds `steps` to this node's share, or begins one with them. A share that is wholly taken is replaced: if it went on,
+/// a `SET` elsewhere that is earlier than the new steps would erase them.
 pub(crate) fn add_observed(key: &RecordKey, record: &mut LwwRecord, steps: Share, lifetime: Lifetime, site: &mut Site) {
     let clock = steps.began.hlc;
     // A write by time that came after the increments were computed has erased them.
@@ -79,21 +79,4 @@ pub(crate) fn add_observed(key: &RecordKey, record: &mut LwwRecord, steps: Share
         writes.dues.clear();
     }
     record.change_observed(|observed| observed.merge_share(began, &writes));
-}
-
-/// Adds `steps` to this node's share, or begins one with them.
-pub(crate) fn add(key: &RecordKey, record: &mut LwwRecord, mut steps: Share, site: &mut Site) {
-    // A reset that came after the increments were computed has taken them.
-    if steps.began <= record.timestamp {
-        return;
-    }
-    let owner = site.stamper.share_owner(site.routing.place_of(key));
-    let floor = record.outlived_up_to();
-    if let Some(own) = record.shares.open_to(owner, floor, site.share_limits) {
-        return own.add(&steps);
-    }
-    let clock = steps.began.hlc.max(record.shares.folded_up_to().next());
-    steps.began = site.stamper.timestamp_at(clock);
-    steps.began.dot.actor = owner;
-    record.shares.merge(&Shares::of(steps));
 }

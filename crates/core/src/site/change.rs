@@ -89,7 +89,7 @@ pub struct Registers {
     pub base: Option<Arc<Record>>,
     /// What the operation writes. A share in it has new increments, which the replica adds to its own share.
     pub registers: LwwRecord,
-    /// The rules that the operation has followed, and so the kind of share that gets its increments.
+    /// The rules that the operation has followed.
     pub resets: Resets,
 }
 

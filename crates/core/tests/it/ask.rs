@@ -4,9 +4,48 @@ use bytes::Bytes;
 use torc_core::base::id::BucketId;
 use torc_core::model::causality::{ClientContext, Value};
 use torc_core::model::command::{
-    Command, Get, Keys, KeysStart, KeysWant, Options, Put, PutAction, PutContext, Target, Ttl,
+    Command, Get, Keys, KeysStart, KeysWant, LeaderWait, Options, Put, PutAction, PutContext, Target, Ttl, UpdateKey,
 };
+use torc_core::model::keyspace::Update;
+use torc_core::model::quorum::QuorumSize;
 use torc_core::protocol::message::Message;
+
+use crate::cluster::REDIS;
+
+pub const STRICT: Options = strict(None, None);
+
+/// The default options with these sizes of quorums, for a constant.
+pub const fn quorums(read: Option<QuorumSize>, write: Option<QuorumSize>) -> Options {
+    Options {
+        read,
+        write,
+        strict: false,
+        stale: false,
+        by_key: false,
+        is_bulk: false,
+        is_sloppy: false,
+        is_continued: false,
+        needs_no_value: false,
+        leader_wait: LeaderWait::Usual,
+        timeout_ms: None,
+    }
+}
+
+/// As [`quorums`], for a strict request.
+pub const fn strict(read: Option<QuorumSize>, write: Option<QuorumSize>) -> Options {
+    Options {
+        strict: true,
+        ..quorums(read, write)
+    }
+}
+
+pub fn update(key: &str, update: Update) -> Command {
+    Command::Update(UpdateKey {
+        target: target(REDIS, key),
+        update,
+        options: Options::default(),
+    })
+}
 
 pub fn target(bucket: BucketId, key: &str) -> Target {
     Target {

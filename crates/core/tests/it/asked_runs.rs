@@ -3,10 +3,9 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use torc_core::base::features;
 use torc_core::base::id::NodeId;
 use torc_core::base::time::Wall;
-use torc_core::model::command::{Command, LeaderWait, Options, PutContext, UpdateKey};
+use torc_core::model::command::{Command, Options, PutContext, UpdateKey};
 use torc_core::model::keyspace::Update;
 use torc_core::model::outcome::Outcome;
 use torc_core::model::quorum::QuorumSize;
@@ -14,6 +13,7 @@ use torc_core::model::storage::{BootState, HintMemory};
 use torc_core::protocol::effect::Input;
 use torc_core::protocol::work::{PaceChange, Work};
 
+use crate::ask::quorums;
 use crate::cluster::{Cluster, DEFAULT, PAUSE, REDIS, RESUME, RUN, delete, put, target};
 
 const KEYS: usize = 1_000;
@@ -370,7 +370,7 @@ fn paused_tombstone_gc_collects_a_deleted_hash_with_its_head() {
 #[ignore = "takes seconds: cargo xtask ci tests"]
 fn paused_tombstone_gc_walks_only_as_often_as_a_requested_run_needs() {
     // A second walk finds the tombstone once it is old enough.
-    let mut cluster = Cluster::of_release(features::ALL, 1, 16);
+    let mut cluster = Cluster::new(1);
     let node = cluster.names[0];
     cluster.nodes.get_mut(&node).expect("one").set_gc_grace_ms(700_000);
     pause(&mut cluster, Work::TombstoneGc);
@@ -440,19 +440,7 @@ pub fn keys_alike(cluster: &Cluster, count: usize) -> Vec<String> {
     alike.take(count).collect()
 }
 
-pub const ALL: Options = Options {
-    read: None,
-    write: Some(QuorumSize::Count(3)),
-    strict: false,
-    stale: false,
-    by_key: false,
-    is_bulk: false,
-    is_sloppy: false,
-    is_continued: false,
-    needs_no_value: false,
-    leader_wait: LeaderWait::Usual,
-    timeout_ms: None,
-};
+pub const ALL: Options = quorums(None, Some(QuorumSize::Count(3)));
 
 /// Delivering hints that were stored after the request must not prolong the run.
 #[test]

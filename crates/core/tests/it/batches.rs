@@ -7,12 +7,13 @@ use torc_core::base::id::{BucketId, RequestId};
 use torc_core::base::time::{Hlc, Wall};
 use torc_core::model::bucket::{Bucket, Conflict, Durability};
 use torc_core::model::causality::{Record, Value};
-use torc_core::model::command::{Command, Options, Put, PutAction, PutContext, Ttl, UpdateKey};
+use torc_core::model::command::{Command, Options, Put, PutAction, PutContext, Ttl};
 use torc_core::model::keyspace::{Update, UpdateReply};
 use torc_core::model::outcome::{Certainty, Outcome};
 use torc_core::model::quorum::QuorumSize;
 use torc_core::protocol::effect::Input;
 
+use crate::ask::update;
 use crate::cluster::{Cluster, REDIS, put, target};
 
 fn set(key: &str, value: &str, w: Option<u8>) -> Command {
@@ -25,14 +26,6 @@ fn set(key: &str, value: &str, w: Option<u8>) -> Command {
             write: w.map(QuorumSize::Count),
             ..Options::default()
         },
-    })
-}
-
-fn update(key: &str, update: Update) -> Command {
-    Command::Update(UpdateKey {
-        target: target(REDIS, key),
-        update,
-        options: Options::default(),
     })
 }
 

@@ -1,7 +1,6 @@
 //! Node restarts: what its peers remember of a node decides what it may do.
 
 use torc_core::base::id::NodeId;
-use torc_core::model::command::LeaderWait;
 use torc_core::model::command::Options;
 use torc_core::model::outcome::Outcome;
 use torc_core::model::quorum::QuorumSize;
@@ -10,21 +9,10 @@ use torc_core::protocol::effect::{Input, Notice};
 use torc_core::protocol::work::Work;
 use torc_core::recovery::rebuild::Shortfall;
 
+use crate::ask::strict;
 use crate::cluster::{Cluster, DEFAULT, PAUSE, put};
 
-const W_ALL: Options = Options {
-    read: None,
-    write: Some(QuorumSize::All),
-    strict: true,
-    stale: false,
-    by_key: false,
-    is_bulk: false,
-    is_sloppy: false,
-    is_continued: false,
-    needs_no_value: false,
-    leader_wait: LeaderWait::Usual,
-    timeout_ms: None,
-};
+const W_ALL: Options = strict(None, Some(QuorumSize::All));
 
 fn boot(cluster: &Cluster, node: NodeId, incarnation: u64, lineage: &[u64]) -> BootState {
     BootState {

@@ -3,13 +3,14 @@
 use bytes::Bytes;
 use torc_core::base::id::{BucketId, RequestId};
 use torc_core::model::bucket::{Bucket, Conflict, Durability};
-use torc_core::model::command::{Command, Options, UpdateKey, ViewKey};
+use torc_core::model::command::{Command, Options, ViewKey};
 use torc_core::model::keyspace::{ExpireIf, Position, Update, Want};
 use torc_core::model::outcome::Outcome;
 use torc_core::model::quorum::QuorumSize;
 use torc_core::protocol::effect::Input;
 use torc_core::protocol::message::Message;
 
+use crate::ask::update;
 use crate::cluster::{Cluster, DEFAULT, REDIS, items, put, target};
 
 const KEYS: usize = 40;
@@ -24,14 +25,6 @@ fn all() -> Options {
 
 fn of_each_key(command: impl Fn(&str) -> Command) -> Vec<Command> {
     (0..KEYS).map(|number| command(&format!("key {number}"))).collect()
-}
-
-fn update(key: &str, update: Update) -> Command {
-    Command::Update(UpdateKey {
-        target: target(REDIS, key),
-        update,
-        options: Options::default(),
-    })
 }
 
 fn have_succeeded(cluster: &mut Cluster, ids: &[RequestId]) -> bool {

@@ -4,26 +4,13 @@ use bytes::Bytes;
 use torc_core::base::id::NodeId;
 use torc_core::base::time::{Hlc, Wall};
 use torc_core::model::causality::ClientContext;
-use torc_core::model::command::{Clear, Command, LeaderWait, Options};
+use torc_core::model::command::{Clear, Command};
 use torc_core::model::outcome::{Certainty, Outcome};
 use torc_core::model::storage::BootState;
 
+use crate::ask::STRICT;
 use crate::cluster::{Cluster, REDIS, put};
 use crate::moves::goal;
-
-const STRICT: Options = Options {
-    read: None,
-    write: None,
-    strict: true,
-    stale: false,
-    by_key: false,
-    is_bulk: false,
-    is_sloppy: false,
-    is_continued: false,
-    needs_no_value: false,
-    leader_wait: LeaderWait::Usual,
-    timeout_ms: None,
-};
 
 /// An hour after the clocks of these clusters.
 const FAST: ClientContext = ClientContext::Clock(Hlc::at(Wall(1_700_003_600_000)));

@@ -2,7 +2,6 @@
 //! before.
 
 use bytes::Bytes;
-use torc_core::base::features;
 use torc_core::base::id::{BucketId, ClientRequestId, NodeId, RequestId};
 use torc_core::model::causality::{ClientContext, Record};
 use torc_core::model::command::{Command, Import, Options, PutAction, PutContext, Ttl, UpdateKey};
@@ -271,7 +270,7 @@ fn a_healthy_node_goes_on_stamping_beside_a_slow_one_when_the_third_dies() {
 /// minutes later.
 #[test]
 fn what_had_expired_by_a_fast_clock_is_not_collected_after_that_was_set_right() {
-    let mut cluster = Cluster::of_release(features::ALL, 1, 16);
+    let mut cluster = Cluster::new(1);
     let node = cluster.names[0];
     context_of(cluster.ask(node, put_for_ten_minutes()));
     cluster.clocks_off.insert(node, HOUR_MS);

@@ -113,20 +113,11 @@ impl Cluster {
 
     /// Nodes in data centres of these sizes: the first ones in the first.
     pub fn over_data_centres(sizes: &[usize], partitions: u32, buckets: Vec<Bucket>) -> Self {
-        Self::with_features(features::ALL, sizes, partitions, buckets)
-    }
-
-    /// Nodes with the features of a release, such as `features::PREVIOUS`.
-    pub fn of_release(features: u64, count: usize, partitions: u32) -> Self {
-        Self::with_features(features, &[count], partitions, Bucket::initial())
-    }
-
-    fn with_features(features: u64, sizes: &[usize], partitions: u32, buckets: Vec<Bucket>) -> Self {
         let places = sizes.iter().enumerate();
         let dcs = places.flat_map(|(dc, &size)| std::iter::repeat_n(dc + 1, size));
         let members = (1..).zip(dcs).map(|(i, dc)| Member {
             dc: format!("dc{dc}").into(),
-            features,
+            features: features::ALL,
             ..Member::named(&format!("n{i}"))
         });
         let snapshot = Snapshot::founding(

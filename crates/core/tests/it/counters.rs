@@ -7,29 +7,18 @@ use torc_core::base::limits::SHARES_MAX;
 use torc_core::base::time::{Hlc, Wall};
 use torc_core::model::bucket::{Bucket, Conflict};
 use torc_core::model::causality::{LwwRecord, Record, Share, Shares, Timestamp, codec};
-use torc_core::model::command::{Clear, Command, Import, LeaderWait, Options, UpdateKey, ViewKey};
+use torc_core::model::command::{Clear, Command, Import, Options, UpdateKey, ViewKey};
 use torc_core::model::keyspace::{ExpireIf, KeyView, Position, Update, UpdateReply, Want};
 use torc_core::model::outcome::{Cause, Outcome};
 use torc_core::model::quorum::QuorumSize;
 use torc_core::model::storage::BootState;
 
+use crate::ask::strict;
 use crate::cluster::{Cluster, REDIS, get, put, target};
 
 const VOTES: BucketId = BucketId(10);
 const GRACE_MS: u64 = 8_000;
-const EVERYWHERE: Options = Options {
-    read: Some(QuorumSize::All),
-    write: Some(QuorumSize::All),
-    strict: true,
-    stale: false,
-    by_key: false,
-    is_bulk: false,
-    is_sloppy: false,
-    is_continued: false,
-    needs_no_value: false,
-    leader_wait: LeaderWait::Usual,
-    timeout_ms: None,
-};
+const EVERYWHERE: Options = strict(Some(QuorumSize::All), Some(QuorumSize::All));
 
 /// Three replicas of one partition, each of which can work alone, in the order of the ring.
 fn cluster() -> (Cluster, [NodeId; 3]) {

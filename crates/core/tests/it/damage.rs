@@ -7,7 +7,7 @@ mod last_write;
 use bytes::Bytes;
 use torc_core::base::id::{ClientRequestId, NodeId};
 use torc_core::model::causality::Value;
-use torc_core::model::command::{Clear, Command, LeaderWait, Options, PutAction, Ttl, UpdateKey};
+use torc_core::model::command::{Clear, Command, Options, PutAction, Ttl, UpdateKey};
 use torc_core::model::key::RecordKey;
 use torc_core::model::keyspace::{Update, UpdateReply};
 use torc_core::model::outcome::Outcome;
@@ -15,21 +15,10 @@ use torc_core::model::quorum::QuorumSize;
 use torc_core::model::storage::Corruption;
 use torc_core::protocol::work::{PaceChange, Work};
 
+use crate::ask::quorums;
 use crate::cluster::{Cluster, DEFAULT, PAUSE, REDIS, RUN, get, put, target};
 
-const R_ALL: Options = Options {
-    read: Some(QuorumSize::All),
-    write: None,
-    strict: false,
-    stale: false,
-    by_key: false,
-    is_bulk: false,
-    is_sloppy: false,
-    is_continued: false,
-    needs_no_value: false,
-    leader_wait: LeaderWait::Usual,
-    timeout_ms: None,
-};
+const R_ALL: Options = quorums(Some(QuorumSize::All), None);
 
 fn name_of(cluster: &Cluster, node: NodeId, key: &str) -> RecordKey {
     let records = &cluster.disks[&node].records;

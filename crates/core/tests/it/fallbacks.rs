@@ -3,29 +3,18 @@
 use torc_core::available::hinted_handoff::HintLimits;
 use torc_core::base::id::{BucketId, ClientRequestId, NodeId};
 use torc_core::model::causality::ClientContext;
-use torc_core::model::command::{Command, LeaderWait, Options};
+use torc_core::model::command::{Command, Options};
 use torc_core::model::outcome::{Cause, Certainty, Failure, Outcome, Written};
 use torc_core::model::quorum::QuorumSize;
 use torc_core::model::storage::{DiskSpace, StoreHealth};
 use torc_core::protocol::effect::Input;
 
+use crate::ask::quorums;
 use crate::asked_runs::keys_alike;
 use crate::basics::values;
 use crate::cluster::{Cluster, DEFAULT, REDIS, get, put};
 
-const TWO: Options = Options {
-    read: None,
-    write: Some(QuorumSize::Count(2)),
-    strict: false,
-    stale: false,
-    by_key: false,
-    is_bulk: false,
-    is_sloppy: false,
-    is_continued: false,
-    needs_no_value: false,
-    leader_wait: LeaderWait::Usual,
-    timeout_ms: None,
-};
+const TWO: Options = quorums(None, Some(QuorumSize::Count(2)));
 
 /// Five nodes of which the three replicas of the key `k` are cut off; the replicas, and the other two.
 fn without_replicas(bucket: BucketId) -> (Cluster, Vec<NodeId>, Vec<NodeId>) {

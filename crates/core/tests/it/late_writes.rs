@@ -3,26 +3,15 @@
 
 use bytes::Bytes;
 use torc_core::base::id::NodeId;
-use torc_core::model::command::{Command, LeaderWait, Options, PutContext, UpdateKey};
+use torc_core::model::command::{Command, Options, PutContext, UpdateKey};
 use torc_core::model::keyspace::{Update, UpdateReply};
 use torc_core::model::outcome::Outcome;
 use torc_core::model::quorum::QuorumSize;
 
+use crate::ask::strict;
 use crate::cluster::{Cluster, REDIS, delete, put, target};
 
-const ALL: Options = Options {
-    read: None,
-    write: Some(QuorumSize::All),
-    strict: true,
-    stale: false,
-    by_key: false,
-    is_bulk: false,
-    is_sloppy: false,
-    is_continued: false,
-    needs_no_value: false,
-    leader_wait: LeaderWait::Usual,
-    timeout_ms: None,
-};
+const ALL: Options = strict(None, Some(QuorumSize::All));
 
 /// Runs a write that all replicas hold except the last, which gets it only after a delete at `deleted_at` has arrived
 /// there.

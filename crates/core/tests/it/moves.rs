@@ -4,28 +4,15 @@ use torc_core::base::id::{BucketId, NodeId, PartitionId};
 use torc_core::cluster::ring::Wanted;
 use torc_core::cluster::{Command, Copies, PartId, PlacementId, Stage};
 use torc_core::model::bucket::{Bucket, Conflict};
-use torc_core::model::command::{self, LeaderWait, List, Options, PutContext};
+use torc_core::model::command::{self, List, Options, PutContext};
 use torc_core::model::outcome::{Cause, Certainty, Failure, Outcome};
 use torc_core::model::quorum::QuorumSize;
 use torc_core::model::storage::{DiskSpace, StoreHealth};
 use torc_core::protocol::effect::Input;
 use torc_core::protocol::work::Work;
 
+use crate::ask::STRICT;
 use crate::cluster::{Cluster, DEFAULT, PAUSE, REDIS, RESUME, delete, get, put};
-
-const STRICT: Options = Options {
-    read: None,
-    write: None,
-    strict: true,
-    stale: false,
-    by_key: false,
-    is_bulk: false,
-    is_sloppy: false,
-    is_continued: false,
-    needs_no_value: false,
-    leader_wait: LeaderWait::Usual,
-    timeout_ms: None,
-};
 
 /// The only partition is to have these replicas.
 pub fn goal(replicas: &[NodeId]) -> impl FnOnce(u64) -> Command {

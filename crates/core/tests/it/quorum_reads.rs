@@ -1,31 +1,20 @@
 //! A quorum read asks the fewest replicas, of which those that agree with the coordinator send no records.
 
 use torc_core::base::id::{BucketId, NodeId, RequestId};
-use torc_core::model::command::{Clear, Command, LeaderWait, Options, PutContext};
+use torc_core::model::command::{Clear, Command, Options, PutContext};
 use torc_core::model::outcome::{Cause, Found, Outcome};
 use torc_core::model::quorum::QuorumSize;
 use torc_core::protocol::effect::Input;
 use torc_core::protocol::message::Message;
 
+use crate::ask::quorums;
 use crate::cluster::{Cluster, DEFAULT, REDIS, delete, get, items, put, reads_in};
 
 const ALL: Options = with(Some(QuorumSize::All));
 const USUAL: Options = with(None);
 
 const fn with(size: Option<QuorumSize>) -> Options {
-    Options {
-        read: size,
-        write: size,
-        strict: false,
-        stale: false,
-        by_key: false,
-        is_bulk: false,
-        is_sloppy: false,
-        is_continued: false,
-        needs_no_value: false,
-        leader_wait: LeaderWait::Usual,
-        timeout_ms: None,
-    }
+    quorums(size, size)
 }
 
 fn write(cluster: &mut Cluster, command: Command) {

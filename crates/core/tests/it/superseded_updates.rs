@@ -5,30 +5,19 @@ use bytes::Bytes;
 use torc_core::base::id::NodeId;
 use torc_core::base::time::{Hlc, Wall};
 use torc_core::model::causality::ClientContext;
-use torc_core::model::command::{Command, LeaderWait, Options, UpdateKey};
+use torc_core::model::command::{Command, Options, UpdateKey};
 use torc_core::model::keyspace::{Update, UpdateReply};
 use torc_core::model::outcome::Outcome;
 use torc_core::model::quorum::QuorumSize;
 
+use crate::ask::strict;
 use crate::cluster::{Cluster, REDIS, put, target};
 
 /// An hour after the clocks of these clusters.
 const FAST: ClientContext = ClientContext::Clock(Hlc::at(Wall(1_700_003_600_000)));
 
 /// Reads its own replica and writes all of them.
-const ONE_AND_ALL: Options = Options {
-    read: Some(QuorumSize::One),
-    write: Some(QuorumSize::All),
-    strict: true,
-    stale: false,
-    by_key: false,
-    is_bulk: false,
-    is_sloppy: false,
-    is_continued: false,
-    needs_no_value: false,
-    leader_wait: LeaderWait::Usual,
-    timeout_ms: None,
-};
+const ONE_AND_ALL: Options = strict(Some(QuorumSize::One), Some(QuorumSize::All));
 
 /// A replica of the key `k`, when another one has acknowledged alone what a fast clock stamped under this sort key.
 fn with_a_greater_record(mut cluster: Cluster, sort: &'static [u8]) -> (Cluster, NodeId) {

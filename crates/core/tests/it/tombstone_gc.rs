@@ -209,7 +209,6 @@ fn the_backlog_tells_of_garbage_that_is_not_collected() {
     assert_eq!((backlog(&cluster), held(&cluster)), (0, 0));
 }
 
-/// Among older nodes each tombstone waits in a list for longer than it takes the next walk to find another.
 #[test]
 fn a_run_ends_although_keys_keep_being_deleted() {
     let mut cluster = Cluster::with_partitions(1, 1);

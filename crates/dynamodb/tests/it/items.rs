@@ -4,6 +4,7 @@ use serde_json::{Value, json};
 use torc_txn::Memory;
 
 use crate::harness::{CALLER, Db};
+pub use crate::tables::with;
 
 pub const INVALID: &str = "ValidationException: One or more parameter values were invalid:";
 pub const MISMATCH: &str = "ValidationException: The provided key element does not match the schema";
@@ -39,14 +40,6 @@ pub fn create(db: &mut Db, table: &str, more: Value) {
 pub fn schema(keys: &[&str]) -> Value {
     let keys = keys.iter().zip(["HASH", "RANGE"]);
     Value::from_iter(keys.map(|(name, kind)| json!({"AttributeName": name, "KeyType": kind})))
-}
-
-pub fn with(mut object: Value, more: Value) -> Value {
-    object
-        .as_object_mut()
-        .unwrap()
-        .extend(more.as_object().unwrap().clone());
-    object
 }
 
 pub fn key(pk: &str) -> Value {

@@ -16,7 +16,7 @@ use torc_core::cluster::{self, Cluster, Conditions, Copies, Part, PartId, Placem
 use torc_core::model::bucket::{Bucket, Conflict};
 use torc_core::model::causality::{Record, Value};
 use torc_core::model::command::{
-    Call, Command, Get, Import, LeaderWait, Options, Put, PutAction, PutContext, Target, Ttl, UpdateKey,
+    Call, Command, Get, Import, Options, Put, PutAction, PutContext, Target, Ttl, UpdateKey,
 };
 use torc_core::model::key::RecordKey;
 use torc_core::model::keyspace::Update;
@@ -308,14 +308,8 @@ impl Fixture {
             read: Some(size),
             write: Some(size),
             strict: self.is_strict,
-            stale: false,
-            by_key: false,
-            is_bulk: false,
-            is_sloppy: false,
-            is_continued: false,
-            needs_no_value: false,
-            leader_wait: LeaderWait::Usual,
             timeout_ms: Some(TIMEOUT_MS_MAX),
+            ..Options::default()
         };
         (Target { bucket, key, sort }, options)
     }

@@ -10,7 +10,7 @@ use torc_core::base::id::{ClientRequestId, RequestId};
 use torc_core::cluster::ring::Ring;
 use torc_core::model::causality::{ClientContext, Value};
 use torc_core::model::command::{
-    self, Command, CommandBatch, Get, Keys, KeysStart, KeysWant, LeaderWait, List, Options, PutAction, PutContext, Ttl,
+    self, Command, CommandBatch, Get, Keys, KeysStart, KeysWant, List, Options, PutAction, PutContext, Ttl,
 };
 use torc_core::model::outcome::{Failure, Found, Listed, Outcome};
 use torc_core::model::quorum::QuorumSize;
@@ -392,14 +392,8 @@ impl KeyValueClients {
                 read: own,
                 write: None,
                 strict,
-                stale: false,
-                by_key: false,
-                is_bulk: false,
-                is_sloppy: false,
-                is_continued: false,
-                needs_no_value: false,
-                leader_wait: LeaderWait::Usual,
                 timeout_ms: Some(timeout_ms as u32),
+                ..Options::default()
             };
             let target = history.keys[key].target.clone();
             let size = own.unwrap_or(history.keys[key].bucket.r);

@@ -340,9 +340,8 @@ impl Updating {
         let mut programs = site.programs_of(&self.command);
         let resets = match self.plan.bucket.conflict {
             Conflict::Merge => Resets::Observed,
-            Conflict::Siblings => Resets::ByTime,
-            Conflict::Lww if site.has_feature(features::RELEASE_0_6) => Resets::Blind,
-            Conflict::Lww => Resets::BlindDuringUpgrade,
+            Conflict::Lww | Conflict::Siblings if site.has_feature(features::RELEASE_0_6) => Resets::Blind,
+            Conflict::Lww | Conflict::Siblings => Resets::BlindDuringUpgrade,
         };
         let mut timestamps = Timestamps {
             resets,

@@ -4,9 +4,7 @@
 //! A node that may have lost a step begins another share. To bound the list, a *fold* stands for all shares that began
 //! before it, and has their sum.
 
-use crate::base::id::ActorId;
 use crate::base::limits::REPLICAS_MAX;
-use crate::base::mutants::{Mutant, active};
 use crate::base::time::Hlc;
 use crate::model::causality::Timestamp;
 
@@ -119,17 +117,6 @@ impl Shares {
     pub(crate) fn folded_up_to(&self) -> Hlc {
         let fold = self.0.first().filter(|first| first.is_fold());
         fold.map_or(Hlc::ZERO, |fold| fold.began.hlc)
-    }
-
-    /// The share that `owner` may extend, if it has one that began after `floor`.
-    pub(crate) fn open_to(&mut self, owner: ActorId, floor: Hlc, limits: ShareLimits) -> Option<&mut Share> {
-        let open = if active(Mutant::ClosedShareExtended) {
-            usize::MAX
-        } else {
-            limits.open
-        };
-        let mut newest = self.0.iter_mut().rev().take(open);
-        newest.find(|share| share.began.dot.actor == owner && share.began.hlc > floor)
     }
 
     /// The holder of this list extends no share that began below this clock, whatever it merges later.

@@ -82,9 +82,7 @@ impl Key<'_> {
         let total = add(old.as_ref(), by, record, "hash value is not an integer")?;
         let cleared_at = self.open_collection(KeyKind::Hash);
         let hidden_up_to = match self.resets {
-            Resets::Blind | Resets::BlindDuringUpgrade | Resets::ByTime => {
-                self.hidden_up_to(record, old.is_some(), cleared_at)
-            }
+            Resets::Blind | Resets::BlindDuringUpgrade => self.hidden_up_to(record, old.is_some(), cleared_at),
             Resets::Observed | Resets::Draining => self.head.filter.floor,
         };
         let mut registers = LwwRecord::erasure(hidden_up_to);

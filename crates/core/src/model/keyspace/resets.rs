@@ -1,6 +1,6 @@
 //! The parts of an update that follow [observed removes](crate::model::causality::Observed), as all updates of a
-//! merging bucket do once release 0.5.0 is in force. Such an update first takes what has expired, its resets take only
-//! the writes that it has read, and each write of a field is noted in the head.
+//! merging bucket do. Such an update first takes what has expired, its resets take only the writes that it has read,
+//! and each write of a field is noted in the head.
 
 use std::borrow::Cow;
 
@@ -23,8 +23,6 @@ pub enum Resets {
     /// As `Blind`, while a member may run release 0.5.0. That one hides the fields of an expired hash up to its newest
     /// tombstone, which would take fields that were written elsewhere since. So such a hash gets no tombstone.
     BlindDuringUpgrade,
-    /// All that has a lower timestamp, if they find anything. Merging buckets follow this rule before release 0.5.0.
-    ByTime,
     /// The writes that they have seen. In a hash, that is each node's writes up to the last one that the head has.
     Observed,
     /// As `Observed`, in a transaction that has read what it resets. Its `SET` is observed too, and its `DEL` of a

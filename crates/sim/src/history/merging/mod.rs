@@ -114,16 +114,10 @@ pub(crate) struct MergedKey {
     pub cells: Vec<Cell>,
     /// All calls that may write it.
     pub calls: Vec<CallId>,
-    /// The highest clock of a `FLUSHDB`, or of a deletion of the whole hash or set, that a store has held.
-    pub cleared_at: Hlc,
-    /// As `cleared_at`, for the floors.
+    /// The highest clock of a `FLUSHDB`, or floor of the whole hash or set, that a store has held.
     pub floor: Hlc,
     /// How far any store has held each writer of fields as taken.
     pub taken: BTreeMap<NodeId, Hlc>,
-    /// The highest clock with which a client has written the head of the hash or set.
-    pub head_at: Hlc,
-    /// Each expiry that a store has held, and the highest clock with which it was set.
-    pub expiries: BTreeMap<Wall, Hlc>,
     /// When a replica or a fallback last lost a copy of one of its records, in microseconds.
     pub lost_at_us: Option<u64>,
 }
@@ -168,11 +162,8 @@ impl MergingHistory {
             partition_head: partitions.head(partitions.place_of(&history.keys[head].name)),
             cells,
             calls: Vec::new(),
-            cleared_at: Hlc::ZERO,
             floor: Hlc::ZERO,
             taken: BTreeMap::new(),
-            head_at: Hlc::ZERO,
-            expiries: BTreeMap::new(),
             lost_at_us: None,
         });
     }

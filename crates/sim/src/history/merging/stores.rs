@@ -17,17 +17,12 @@ impl MergingHistory {
     pub(crate) fn learn(&mut self, changed: &Changed) {
         let Some(record) = changed.after.as_lww() else { return };
         for key in self.keys.iter_mut().filter(|key| key.partition_head == changed.key) {
-            key.cleared_at = key.cleared_at.max(record.cleared_at);
             key.floor = key.floor.max(record.cleared_at);
         }
         let Some(&(key, cell)) = self.by_name.get(&changed.key) else {
             return;
         };
         let key = &mut self.keys[key];
-        if let Some(at) = record.expiry.at {
-            let set_at = key.expiries.entry(at).or_insert(Hlc::ZERO);
-            *set_at = record.expiry.timestamp.hlc.max(*set_at);
-        }
         for (node, writes) in record.writers() {
             let taken = key.taken.entry(*node).or_default();
             *taken = writes.taken.clock.max(*taken);
@@ -37,11 +32,7 @@ impl MergingHistory {
             *floor = record.floor().max(*floor);
         }
         match cell {
-            None if is_erased(record) => {}
-            None => {
-                key.cleared_at = key.cleared_at.max(record.cleared_at);
-                key.head_at = key.head_at.max(record.timestamp.hlc);
-            }
+            None => {}
             Some(cell) if key.kind == KeyKind::Set => key.cells[cell].learn_member(record, &self.calls),
             Some(cell) => key.cells[cell].learn_counter(record, changed.key.is_field()),
         }
