@@ -137,10 +137,6 @@ torc_txn::planted_bugs! {
     ShareExtendedAfterMove: Scenario("counters::a_share_comes_back_without_its_last_step"),
     /// Tombstone GC removes an expired counter without first making it a tombstone.
     CounterCollectedAtOnce: Scenario("tombstones::a_replica_keeps_an_expired_counter"),
-    /// An increment of an expired counter erases all shares up to the present.
-    ClearedAtPresent: Scenario("counters::two_replicas_start_a_counter_again"),
-    /// An increment of a deleted counter erases all shares up to a later `EXPIRE`.
-    ErasedUpToExpire: Scenario("counters::an_expire_comes_after_a_deletion"),
     /// An increment that was superseded is computed again.
     IncrementRecomputed: Run("merging"),
     /// A share that began after a reset's timestamp does not supersede the reset.
@@ -731,8 +727,6 @@ torc_txn::planted_bugs! {
     DamagedClearStays: Scenario("damage::the_only_record_of_a_flush_is_damaged"),
     /// The lookup of a retry does without a replica's long record, once a fallback has completed the quorum.
     RetrySkipsLongRecord: Scenario("retries::a_fallback_answers_before_the_replica"),
-    /// An increment takes the last `SET` for a deletion, and erases its value.
-    IncrementErasesValue: Run("merging"),
     /// A disk that was booted before counts as complete, although it has stored no replica state.
     SecondBootIsComplete: Scenario("starts::a_wiped_node_dies_in_its_first_moment"),
     /// A starting node compares its clock with its peers' only at the next periodic check.

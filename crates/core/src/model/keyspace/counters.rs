@@ -6,11 +6,11 @@ use bytes::Bytes;
 use crate::base::limits::SHARES_MAX;
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::{Hlc, Wall};
-use crate::model::causality::{Expiry, LwwRecord, Payload, Share, Shares, Timestamp, parse_integer};
+use crate::model::causality::{Expiry, LwwRecord, Payload, Share, Shares, parse_integer};
 use crate::model::keyspace::collections::check_name;
 use crate::model::keyspace::gathered::field_sort_key;
 use crate::model::keyspace::update::{Key, registers_of};
-use crate::model::keyspace::{KeyKind, Resets, UpdateReply};
+use crate::model::keyspace::{KeyKind, UpdateReply};
 use crate::model::outcome::Cause;
 
 impl Key<'_> {
@@ -18,28 +18,7 @@ impl Key<'_> {
         let old = self.string()?;
         let record = self.gathered.head.as_deref();
         let total = add(old.as_ref(), by, record, "value is not an integer or out of range")?;
-        if self.is_observing() {
-            self.increment_observed(by, old.is_some(), expires_at);
-            return Ok(UpdateReply::Integer(total));
-        }
-        let hidden_up_to = self.hidden_up_to(record, old.is_some(), self.gathered.partition_cleared_at);
-        let expires_at = match old {
-            Some(_) => self.expiry_to_renew(),
-            None => expires_at.map(|at| (at, Hlc::ZERO)),
-        };
-        let mut registers = LwwRecord::erasure(hidden_up_to);
-        registers.merge(&self.step(by, hidden_up_to, expires_at));
-        // An `EXPIRE` that had not heard of the key's deletion is not meant for a new counter.
-        let left_over = if old.is_none() {
-            record.map(|record| record.expiry)
-        } else {
-            None
-        };
-        if let Some(left_over) = left_over.filter(|expiry| expiry.at.is_some() && expiry.timestamp.hlc > hidden_up_to) {
-            let timestamp = Timestamp::end_of(left_over.timestamp.hlc);
-            registers.expiry = registers.expiry.max(Expiry { timestamp, at: None });
-        }
-        self.write_head(registers);
+        self.increment_observed(by, old.is_some(), expires_at);
         Ok(UpdateReply::Integer(total))
     }
 
@@ -81,42 +60,12 @@ impl Key<'_> {
         let old = self.head.field(record);
         let total = add(old.as_ref(), by, record, "hash value is not an integer")?;
         let cleared_at = self.open_collection(KeyKind::Hash);
-        let hidden_up_to = match self.resets {
-            Resets::Blind | Resets::BlindDuringUpgrade => self.hidden_up_to(record, old.is_some(), cleared_at),
-            Resets::Observed | Resets::Draining => self.head.filter.floor,
-        };
+        let hidden_up_to = self.head.filter.floor;
         let mut registers = LwwRecord::erasure(hidden_up_to);
         registers.merge(&self.step(by, hidden_up_to.max(cleared_at), None));
         let sort_key = field_sort_key(field).expect("the name was checked");
         self.writes.push((sort_key, registers));
         Ok(UpdateReply::Integer(total))
-    }
-
-    /// The clock up to which a record holds only what readers don't see. An expired record is hidden up to its expiry,
-    /// and not up to the present: otherwise two data centres that start its next life would erase each other's counts.
-    fn hidden_up_to(&mut self, record: Option<&LwwRecord>, is_shown: bool, cleared_at: Hlc) -> Hlc {
-        let Some(record) = record else { return cleared_at };
-        if is_shown && !active(Mutant::IncrementErasesValue) {
-            return record.hidden_up_to(cleared_at);
-        }
-        let has_expired = record.is_expired(self.wall) && record.expiry.timestamp.hlc > cleared_at;
-        let expired_at = if has_expired { record.expiry_clock() } else { None };
-        if expired_at.is_some() && active(Mutant::ClearedAtPresent) {
-            return self.timestamps.stamp().hlc;
-        }
-        // An `EXPIRE` or a `PERSIST` may be later than the deletion, and than a share that this node has not heard of.
-        let written_at = if active(Mutant::ErasedUpToExpire) {
-            record.highest()
-        } else {
-            record.last_write().hlc
-        };
-        cleared_at.max(written_at).max(expired_at.unwrap_or_default())
-    }
-
-    /// The key's expiry, and the clock after which a new share would outlive it. A hybrid clock that is ahead gets
-    /// there before the key expires.
-    fn expiry_to_renew(&self) -> Option<(Wall, Hlc)> {
-        Some((self.head.expires_at?, self.gathered.head.as_ref()?.expiry_clock()?))
     }
 
     /// The registers of one increment, which lies above a clock. They set the expiry too if the step comes after the
