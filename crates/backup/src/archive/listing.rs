@@ -4,10 +4,9 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use torc_core::cluster::Cluster;
 
 use crate::error::{Error, Result};
-use crate::format::names::{folder_of, number_in};
+use crate::format::names::{ number_in};
 use crate::targets::request::{Entries, Entry};
 
 /// The files of backups at a target.

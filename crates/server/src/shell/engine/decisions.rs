@@ -102,6 +102,7 @@ pub fn log(entry: u64, command: &Command, ring: &Ring) {
             let avoided = Vec::from_iter(avoided.iter().map(&name)).join(", ");
             tracing::info!(entry, avoided, "a split has waited for a node, and is given to others");
         }
+        Command::SetNextHold { hold, .. } => tracing::info!(entry, ?hold, "the hold of the next upgrade is set"),
         Command::Reconcile { .. } => tracing::warn!(entry, "the nodes take the leader's state of the cluster"),
         Command::Found { group, after, voters } => {
             let bucket = ring

@@ -23,7 +23,6 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use torc_core::base::features;
 use torc_core::base::id::{BucketId, NodeId, RequestId, Token};
 use torc_core::base::time::{Now, Time};
 use torc_core::cluster::ring::Ring;
