@@ -170,7 +170,7 @@ fn ttl(text: &str) -> Result<Ttl, String> {
     (text != "none").then(|| values::ttl(text)).transpose().map(Ttl)
 }
 
-pub fn run(command: &BucketCommand, session: &mut Session) -> Result<(), Failure> {
+pub(crate) fn run(command: &BucketCommand, session: &mut Session) -> Result<(), Failure> {
     match command {
         BucketCommand::List => {
             let answer = session.json_of("/v1/buckets")?;

@@ -42,7 +42,7 @@ impl Backend for Cluster {
 }
 
 /// Serves until Ctrl-C.
-pub fn run(args: &ConsoleArgs, session: &mut Session) -> Result<(), Failure> {
+pub(crate) fn run(args: &ConsoleArgs, session: &mut Session) -> Result<(), Failure> {
     // A wrong address, CA or key is explained here, where it can be mended. Every key may ask for this bucket list.
     session.json_of("/v1/buckets")?;
     let cluster = Arc::new(Cluster {

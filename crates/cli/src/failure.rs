@@ -9,13 +9,13 @@ use torc_host::http_client::Answer;
 use crate::terminal::note;
 
 /// Refused or failed: nothing was done.
-pub const FAILED: u8 = 1;
+pub(crate) const FAILED: u8 = 1;
 /// The command line makes no sense.
-pub const USAGE: u8 = 2;
+pub(crate) const USAGE: u8 = 2;
 /// The write may or may not have been done.
-pub const UNKNOWN: u8 = 3;
+pub(crate) const UNKNOWN: u8 = 3;
 
-pub const TRY_AGAIN_AFTER: Duration = Duration::from_millis(200);
+pub(crate) const TRY_AGAIN_AFTER: Duration = Duration::from_millis(200);
 
 /// Whether the request could have changed something.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -165,14 +165,14 @@ impl Failure {
     }
 }
 
-pub fn malformed() -> Failure {
+pub(crate) fn malformed() -> Failure {
     let why = "the node's answer has an unknown form; use the torc of its release";
     Failure::local("bad_answer", why)
 }
 
 /// Repeats `work` while `goes_on` says so. Once an attempt's outcome is unknown, that failure is the one returned,
 /// unless a later attempt gets a real answer: the write may have been done.
-pub fn retry<T>(
+pub(crate) fn retry<T>(
     mut work: impl FnMut() -> Result<T, Failure>,
     goes_on: impl Fn(&Failure) -> bool,
 ) -> Result<T, Failure> {

@@ -1,6 +1,8 @@
 //! The command line: every `torc` command but `serve` and `rollout`. Most talk to a running cluster over HTTP, through
 //! a `Session`; `torc dev` and `torc setup` start nodes. The binary's `main.rs` parses the arguments.
 
+#![warn(unreachable_pub)]
+
 mod backup;
 #[cfg(target_os = "linux")]
 pub mod bench;

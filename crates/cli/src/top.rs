@@ -9,13 +9,13 @@ use crate::failure::Failure;
 use crate::session::{Session, typed};
 use crate::terminal::note;
 
-pub const PATH: &str = "/v1/top";
+pub(crate) const PATH: &str = "/v1/top";
 /// The headings of [`cells`].
-pub const COLUMNS: [&str; 6] = ["keys", "size", "requests/s", "errors/s", "ms/request", "in flight"];
+pub(crate) const COLUMNS: [&str; 6] = ["keys", "size", "requests/s", "errors/s", "ms/request", "in flight"];
 /// So many buckets are shown.
 const BUCKETS_MAX: usize = 20;
 
-pub fn run(session: &mut Session) -> Result<(), Failure> {
+pub(crate) fn run(session: &mut Session) -> Result<(), Failure> {
     let answer = session.json_of(PATH)?;
     let top: AccountsView = typed(&answer)?;
     let buckets = top
@@ -54,7 +54,7 @@ pub fn run(session: &mut Session) -> Result<(), Failure> {
     Ok(())
 }
 
-pub fn cells(account: &AccountView) -> [String; 6] {
+pub(crate) fn cells(account: &AccountView) -> [String; 6] {
     let unknown = || "-".to_owned();
     let requests = account.requests_per_second;
     [

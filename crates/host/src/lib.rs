@@ -3,6 +3,8 @@
 //!
 //! Nothing here writes to the log: problems are returned, so that each caller can report them in its own way.
 
+#![warn(unreachable_pub)]
+
 pub mod archive;
 pub mod build_profile;
 pub mod checkup;

@@ -4,9 +4,8 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-
 use crate::error::{Error, Result};
-use crate::format::names::{ number_in};
+use crate::format::names::number_in;
 use crate::targets::request::{Entries, Entry};
 
 /// The files of backups at a target.

@@ -3,7 +3,7 @@
 mod following;
 mod keys;
 mod local;
-pub mod restore;
+pub(crate) mod restore;
 
 use std::path::PathBuf;
 
@@ -82,7 +82,7 @@ pub struct Pace {
     no_wait: bool,
 }
 
-pub fn run(command: BackupCommand, session: &mut Session) -> Result<(), Failure> {
+pub(crate) fn run(command: BackupCommand, session: &mut Session) -> Result<(), Failure> {
     match command {
         BackupCommand::Now { full, pace } => {
             let bytes_per_second = pace.bytes_per_second();

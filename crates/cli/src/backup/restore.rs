@@ -73,7 +73,7 @@ pub struct RestoreArgs {
     consent: Consent,
 }
 
-pub fn run(args: RestoreArgs, session: &mut Session) -> Result<(), Failure> {
+pub(crate) fn run(args: RestoreArgs, session: &mut Session) -> Result<(), Failure> {
     let mut request = Restore {
         backup: args.id,
         bucket: args.bucket,

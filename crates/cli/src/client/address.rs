@@ -19,15 +19,15 @@ use crate::terminal::note;
 /// The default HTTP address of `torc serve`.
 const SERVE: &str = "127.0.0.1:7002";
 /// The default HTTP address of the first node of `torc dev`.
-pub const DEV_ADDRESS: &str = "127.0.0.1:7012";
+pub(crate) const DEV_ADDRESS: &str = "127.0.0.1:7012";
 /// The configuration file of the node that `torc setup` installs.
-pub const INSTALLED_CONFIG: &str = "/etc/torc/torc.toml";
+pub(crate) const INSTALLED_CONFIG: &str = "/etc/torc/torc.toml";
 const INSTALLED_SOCKET: &str = "/var/lib/torc/admin.sock";
 /// The timeout for probing whether a node is there.
 const CONNECT_TIME_MAX: Duration = Duration::from_millis(500);
 
 /// The default of `--base-port`.
-pub const BASE_PORT: u16 = 7000;
+pub(crate) const BASE_PORT: u16 = 7000;
 
 /// Whether an admin socket may be chosen. It is not if a profile (a file with a user's key) is given, since the command
 /// is then meant to act as that user.
@@ -49,7 +49,7 @@ struct Local {
 ///
 /// # Errors
 /// What is wrong with it, and what to write.
-pub fn parse(text: &str) -> Result<Endpoint, String> {
+pub(crate) fn parse(text: &str) -> Result<Endpoint, String> {
     let text = text.trim();
     // `unix:7002` is a host of that name.
     if let Some(path) = text
@@ -71,7 +71,7 @@ pub fn parse(text: &str) -> Result<Endpoint, String> {
 }
 
 /// Reads `HOST[:PORT]` from the end of a URL. `None` if it is malformed, or has a user, a path or a query.
-pub fn host_and_port(text: &str, default_port: Option<u16>) -> Option<String> {
+pub(crate) fn host_and_port(text: &str, default_port: Option<u16>) -> Option<String> {
     let text = text.trim_end_matches('/');
     if text.contains(['@', '/', '?', '#']) {
         return None;
@@ -104,7 +104,7 @@ impl Search {
 }
 
 /// The endpoint, by TLS if a profile asks for that.
-pub fn secured(endpoint: Endpoint, is_tls: bool) -> Endpoint {
+pub(crate) fn secured(endpoint: Endpoint, is_tls: bool) -> Endpoint {
     match endpoint {
         Endpoint::Plain(address) if is_tls => Endpoint::Tls(address),
         other => other,
@@ -168,7 +168,7 @@ fn doubt(address: &str, runs_dev: impl Fn() -> bool, has_other_node: impl Fn() -
 }
 
 /// True if the endpoint is only the default of a machine that has no node.
-pub fn is_unused(endpoint: &Endpoint) -> bool {
+pub(crate) fn is_unused(endpoint: &Endpoint) -> bool {
     endpoint.address() == Some(SERVE) && !has_other_node()
 }
 
@@ -263,7 +263,7 @@ fn configured(variables: &BTreeMap<String, String>) -> Result<Local, String> {
 }
 
 /// Where a node's own machine finds its HTTP port.
-pub fn local_address(config: &Config) -> String {
+pub(crate) fn local_address(config: &Config) -> String {
     let host = match config.host.parse() {
         Ok(IpAddr::V4(host)) if host.is_unspecified() => "127.0.0.1",
         Ok(IpAddr::V6(host)) if host.is_unspecified() => "::1",
@@ -314,14 +314,14 @@ fn choose(is_served: impl Fn(&str) -> bool) -> Option<&'static str> {
 }
 
 /// True if a process accepts connections there, even a frozen one.
-pub fn is_served(address: &str) -> bool {
+pub(crate) fn is_served(address: &str) -> bool {
     let mut sockets = address.to_socket_addrs().into_iter().flatten();
     sockets.any(|socket| TcpStream::connect_timeout(&socket, CONNECT_TIME_MAX).is_ok())
 }
 
 /// The name of the socket at which the `torc dev` of this base port listens. Only Linux has abstract sockets, which
 /// need no file. On macOS each user has a temporary directory of their own.
-pub fn socket_name(base_port: u16) -> String {
+pub(crate) fn socket_name(base_port: u16) -> String {
     if cfg!(target_os = "linux") {
         return format!("\0torc-dev-{base_port}");
     }

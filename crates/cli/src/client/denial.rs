@@ -13,7 +13,7 @@ const GIVE_CA: &str = "save what `torc tls ca` prints on a node, or the CA of it
                        `ca_file` in a profile (--profile)";
 
 /// Why a node could not be connected to.
-pub fn of_connection(failure: &ConnectError, endpoint: &Endpoint, credentials: &Credentials) -> CallError {
+pub(crate) fn of_connection(failure: &ConnectError, endpoint: &Endpoint, credentials: &Credentials) -> CallError {
     let barred = |error, why| CallError::Barred { error, why };
     match failure {
         ConnectError::Socket(error) if error.kind() == ErrorKind::PermissionDenied && endpoint.address().is_none() => {
@@ -79,7 +79,7 @@ fn of_tls(error: &Error, endpoint: &Endpoint, credentials: &Credentials) -> Stri
 }
 
 /// Adds advice in the command line's terms to a node's refusal, if that is about a key, a permission or missing TLS.
-pub fn with_advice(refusal: Failure, endpoint: &Endpoint, credentials: &Credentials) -> Failure {
+pub(crate) fn with_advice(refusal: Failure, endpoint: &Endpoint, credentials: &Credentials) -> Failure {
     let has_key = credentials.key().is_some();
     let words = match refusal.error["error"].as_str() {
         _ if endpoint.address().is_none() => return refusal,

@@ -1,13 +1,13 @@
 //! The commands' blocking client of one node. It tells a request that was never sent from one whose fate is unknown,
 //! and a node that hangs from one that works.
 
-pub mod address;
+pub(crate) mod address;
 mod denial;
-pub mod failover;
-pub mod paths;
-pub mod percent;
-pub mod profile;
-pub mod wrong_port;
+pub(crate) mod failover;
+pub(crate) mod paths;
+pub(crate) mod percent;
+pub(crate) mod profile;
+pub(crate) mod wrong_port;
 
 use std::time::Duration;
 
@@ -22,12 +22,12 @@ use crate::failure::CallError;
 /// How long to wait for an answer: longer than any deadline that a request may ask for.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(70);
 /// How long to wait for a watch's next event. A watch gets an event every 5 s, and a failure within 20 s.
-pub const EVENT_TIME_MAX: Duration = Duration::from_secs(25);
+pub(crate) const EVENT_TIME_MAX: Duration = Duration::from_secs(25);
 /// The timeout of a liveness probe.
 const PROBE_TIME_MAX: Duration = Duration::from_secs(5);
 
 /// A connection to one node, made when it is first needed.
-pub struct Client {
+pub(crate) struct Client {
     endpoint: Endpoint,
     credentials: Credentials,
     runtime: Runtime,
@@ -42,7 +42,7 @@ impl Client {
     ///
     /// # Errors
     /// If the system lacks the resources.
-    pub fn new(endpoint: &Endpoint, credentials: &Credentials) -> std::io::Result<Self> {
+    pub(crate) fn new(endpoint: &Endpoint, credentials: &Credentials) -> std::io::Result<Self> {
         Ok(Self {
             endpoint: endpoint.clone(),
             credentials: credentials.clone(),
@@ -53,16 +53,16 @@ impl Client {
         })
     }
 
-    pub fn endpoint(&self) -> &Endpoint {
+    pub(crate) fn endpoint(&self) -> &Endpoint {
         &self.endpoint
     }
 
-    pub fn credentials(&self) -> &Credentials {
+    pub(crate) fn credentials(&self) -> &Credentials {
         &self.credentials
     }
 
     /// The next requests go to this node.
-    pub fn turn_to(&mut self, endpoint: &Endpoint, has_others: bool) {
+    pub(crate) fn turn_to(&mut self, endpoint: &Endpoint, has_others: bool) {
         if self.endpoint != *endpoint {
             self.endpoint = endpoint.clone();
             self.connection = None;
@@ -71,7 +71,7 @@ impl Client {
     }
 
     /// Shortens the wait for the next answers to this time, but not below what a healthy node may need.
-    pub fn give_up_within(&mut self, time: Duration) {
+    pub(crate) fn give_up_within(&mut self, time: Duration) {
         self.answer_time_max = time.clamp(PROBE_TIME_MAX, ANSWER_TIME_MAX);
     }
 
@@ -79,7 +79,7 @@ impl Client {
     ///
     /// # Errors
     /// [`CallError`].
-    pub fn call(
+    pub(crate) fn call(
         &mut self,
         method: Method,
         target: &str,
@@ -127,7 +127,7 @@ impl Client {
 
     /// The next line of the event stream (a watch) that the last answer has opened; `None` if the stream has ended, or
     /// the node is silent.
-    pub fn next_line(&mut self) -> Option<String> {
+    pub(crate) fn next_line(&mut self) -> Option<String> {
         let line = self
             .runtime
             .block_on(self.connection.as_mut()?.next_line(EVENT_TIME_MAX))?;
@@ -138,7 +138,12 @@ impl Client {
     ///
     /// # Errors
     /// [`CallError`].
-    pub async fn send(endpoint: &Endpoint, method: Method, target: &str, body: Bytes) -> Result<Answer, CallError> {
+    pub(crate) async fn send(
+        endpoint: &Endpoint,
+        method: Method,
+        target: &str,
+        body: Bytes,
+    ) -> Result<Answer, CallError> {
         let mut connection = connect(endpoint, &Credentials::default()).await?;
         exchange(&mut connection, method, target, &[], body, ANSWER_TIME_MAX).await
     }
@@ -147,7 +152,7 @@ impl Client {
     ///
     /// # Errors
     /// [`CallError`].
-    pub async fn ask(endpoint: &Endpoint, target: &str) -> Result<Answer, CallError> {
+    pub(crate) async fn ask(endpoint: &Endpoint, target: &str) -> Result<Answer, CallError> {
         Self::send(endpoint, Method::GET, target, Bytes::new()).await
     }
 
@@ -155,7 +160,7 @@ impl Client {
     ///
     /// # Errors
     /// [`CallError`].
-    pub fn probe(endpoint: &Endpoint, credentials: &Credentials, target: &str) -> Result<Answer, CallError> {
+    pub(crate) fn probe(endpoint: &Endpoint, credentials: &Credentials, target: &str) -> Result<Answer, CallError> {
         let client = Self::new(endpoint, credentials).map_err(|error| CallError::NotSent(error.to_string()))?;
         client.runtime.block_on(async {
             let answer = timeout(PROBE_TIME_MAX, get(endpoint, credentials, target)).await;

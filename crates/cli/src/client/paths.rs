@@ -3,7 +3,7 @@
 use super::percent;
 
 /// The path of a record.
-pub fn record_path(bucket: &str, key: &str) -> String {
+pub(crate) fn record_path(bucket: &str, key: &str) -> String {
     format!(
         "/v1/kv/{}/{}",
         percent::encode(bucket.as_bytes()),
@@ -12,11 +12,11 @@ pub fn record_path(bucket: &str, key: &str) -> String {
 }
 
 /// The path of a bucket's settings.
-pub fn bucket_path(name: &str) -> String {
+pub(crate) fn bucket_path(name: &str) -> String {
     format!("/v1/buckets/{}", percent::encode(name.as_bytes()))
 }
 
 /// The path that takes a copy of an etcd for a bucket.
-pub fn etcd_path(bucket: &str) -> String {
+pub(crate) fn etcd_path(bucket: &str) -> String {
     format!("/v1/etcd/{}", percent::encode(bucket.as_bytes()))
 }

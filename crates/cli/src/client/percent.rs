@@ -1,9 +1,9 @@
 //! Percent-encoding of keys in paths and replies: all but RFC 3986's unreserved characters, in upper-case hex.
 
-pub use torc_frontends::http::percent_encode as encode;
+pub(crate) use torc_frontends::http::percent_encode as encode;
 
 /// The query string of the pairs that have a value, with its `?`; empty if none has.
-pub fn query(pairs: &[(&str, Option<String>)]) -> String {
+pub(crate) fn query(pairs: &[(&str, Option<String>)]) -> String {
     let mut text = String::new();
     for (name, value) in pairs {
         let Some(value) = value else { continue };

@@ -12,7 +12,7 @@ use torc_host::http_client::{Answer, Endpoint};
 use crate::failure::{CallError, Failure};
 
 /// The code of the failure. Nothing was applied, and waiting does not help.
-pub const ERROR: &str = "wrong_port";
+pub(crate) const ERROR: &str = "wrong_port";
 
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(2);
 /// The words for a port that closes the connection unanswered. A node that dies does that too, so this is only a
@@ -57,12 +57,12 @@ async fn listen_to_http(address: &str) -> Option<Speaks> {
 }
 
 /// The error for a TLS handshake that has failed, if that was at the peer port of a secured node.
-pub async fn of_handshake(address: &str) -> Option<CallError> {
+pub(crate) async fn of_handshake(address: &str) -> Option<CallError> {
     (listen_to_http(address).await == Some(Speaks::Peer)).then(|| not_http(address, "a peer port", PEER_PORT))
 }
 
 /// Advice for a refused connection: the address may be a node's base port, at which nothing listens.
-pub fn of_refusal(address: &str) -> Option<String> {
+pub(crate) fn of_refusal(address: &str) -> Option<String> {
     // Base ports are usually round, so a port that ends in 2 was meant as an HTTP port.
     let is_usual = address.ends_with('2');
     let http = other_port(address, 0, HTTP_PORT)?;
@@ -74,7 +74,7 @@ pub fn of_refusal(address: &str) -> Option<String> {
 
 /// The error for a new connection that brought no answer. The port is probed, and if it speaks another protocol, the
 /// error says so instead of `why`.
-pub async fn of_loss(endpoint: &Endpoint, why: String) -> CallError {
+pub(crate) async fn of_loss(endpoint: &Endpoint, why: String) -> CallError {
     let Some(address) = endpoint.address() else {
         return CallError::Lost(why);
     };
@@ -94,7 +94,7 @@ pub async fn of_loss(endpoint: &Endpoint, why: String) -> CallError {
 
 /// The error for an answer of the DynamoDB port. The HTTP port has DynamoDB's headers too, but only for its operations,
 /// and never with 404.
-pub fn of_answer(endpoint: &Endpoint, target: &str, answer: &Answer) -> Option<CallError> {
+pub(crate) fn of_answer(endpoint: &Endpoint, target: &str, answer: &Answer) -> Option<CallError> {
     let is_foreign = answer.status == 404 || !target.starts_with("/v1/dynamodb/");
     let address = endpoint.address()?;
     (is_foreign && answer.headers.contains_key("x-amzn-requestid"))
@@ -102,7 +102,7 @@ pub fn of_answer(endpoint: &Endpoint, target: &str, answer: &Answer) -> Option<C
 }
 
 /// True if the failure says, or suspects, that the address is not a node's HTTP port.
-pub fn is_suspected(failure: &Failure) -> bool {
+pub(crate) fn is_suspected(failure: &Failure) -> bool {
     failure.error["error"] == ERROR || failure.message().contains(HANGS_UP)
 }
 
@@ -118,7 +118,7 @@ fn to_http(address: &str, offset: u16) -> String {
 
 /// The failure for an address that `flag` has named as a Redis port, if it answers as none does. A port that hangs up
 /// may want TLS, so that counts only if `is_tls` is false.
-pub fn unless_redis(flag: &str, address: &str, is_tls: bool) -> Result<(), Failure> {
+pub(crate) fn unless_redis(flag: &str, address: &str, is_tls: bool) -> Result<(), Failure> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let ping = |runtime: tokio::runtime::Runtime| runtime.block_on(listen_to(address, "*1\r\n$4\r\nPING\r\n"));
     let what = match runtime.ok().and_then(ping) {
@@ -134,7 +134,7 @@ pub fn unless_redis(flag: &str, address: &str, is_tls: bool) -> Result<(), Failu
 
 /// The address of another port of the same node. `offset` is the distance of `address` from the node's base port, and
 /// `wanted` is that of the result.
-pub fn other_port(address: &str, offset: u16, wanted: u16) -> Option<String> {
+pub(crate) fn other_port(address: &str, offset: u16, wanted: u16) -> Option<String> {
     let (host, port) = address.rsplit_once(':')?;
     let base = port.parse::<u16>().ok()?.checked_sub(offset)?;
     Some(format!("{host}:{}", base.checked_add(wanted)?))

@@ -92,7 +92,7 @@ fn with_nodes_of(machines: &[String], names: &[String], session: &mut Session) -
 }
 
 /// Shows which partitions a change request would move, including moves that are pending without it.
-pub fn plan(change_request: &ChangeBody, session: &mut Session) -> Result<PlanView, Failure> {
+pub(crate) fn plan(change_request: &ChangeBody, session: &mut Session) -> Result<PlanView, Failure> {
     let answer = session.send(
         Intent::Read,
         Method::POST,
@@ -184,7 +184,7 @@ pub(super) fn set_database(number: u8, bucket: &str, session: &mut Session) -> R
 }
 
 /// A warning if the Redis database `number` shares its bucket with other databases.
-pub fn shared_buckets(cluster: &ClusterView, number: u8) -> Option<String> {
+pub(crate) fn shared_buckets(cluster: &ClusterView, number: u8) -> Option<String> {
     let bucket = cluster.databases.get(&number)?;
     let others = cluster
         .databases

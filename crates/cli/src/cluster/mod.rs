@@ -18,8 +18,8 @@ use crate::flags::consent::Consent;
 use crate::flags::values;
 use crate::session::Session;
 use change::{ChangeArgs, Going};
-pub use change::{plan, shared_buckets};
-pub use status::group_sizes;
+pub(crate) use change::{plan, shared_buckets};
+pub(crate) use status::group_sizes;
 use upgrade::UpgradeCommand;
 use wait::{Stopping, WaitArgs};
 
@@ -114,7 +114,7 @@ pub enum ClusterCommand {
     Upgrade(UpgradeCommand),
 }
 
-pub fn run(command: &ClusterCommand, session: &mut Session) -> Result<(), Failure> {
+pub(crate) fn run(command: &ClusterCommand, session: &mut Session) -> Result<(), Failure> {
     let none = ChangeBody::default();
     match command {
         ClusterCommand::Status => status::run(session),

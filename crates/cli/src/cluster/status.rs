@@ -122,7 +122,7 @@ fn summary(alike: &[&BucketGroupView], total: usize) -> Option<String> {
 
 /// The sizes in bytes of a bucket's Raft groups, by the hash slots that each serves. Only a group's leader knows its
 /// size, so all live members are asked.
-pub fn group_sizes(bucket: &str, session: &mut Session) -> Result<BTreeMap<String, u64>, Failure> {
+pub(crate) fn group_sizes(bucket: &str, session: &mut Session) -> Result<BTreeMap<String, u64>, Failure> {
     let cluster = session.cluster()?;
     let members = Members::of(session);
     let views = alive(&cluster).filter_map(|node| members.read::<ClusterView>(node, "/v1/cluster").ok());

@@ -10,7 +10,7 @@ use rustix::process::{Pid, Signal, kill_process, test_kill_process};
 const POLL: Duration = Duration::from_millis(50);
 
 /// The process that has a node's data directory open.
-pub fn holder(dir: &Path) -> Option<Pid> {
+pub(crate) fn holder(dir: &Path) -> Option<Pid> {
     let path = dir.join("lock");
     let text = std::fs::read_to_string(&path).ok()?;
     let pid = Pid::from_raw(text.trim().strip_prefix("process ")?.parse().ok()?)?;
@@ -25,7 +25,7 @@ pub fn holder(dir: &Path) -> Option<Pid> {
 }
 
 /// Asks the process to stop, waits until the directory is free, and kills it if that takes too long.
-pub fn end(dir: &Path, pid: Pid, time_max: Duration) {
+pub(crate) fn end(dir: &Path, pid: Pid, time_max: Duration) {
     let _ = kill_process(pid, Signal::TERM);
     let give_up = Instant::now() + time_max;
     while holder(dir) == Some(pid) {

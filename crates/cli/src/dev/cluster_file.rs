@@ -13,7 +13,7 @@ use super::plan::NodePlan;
 /// One node of the file.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[allow(missing_docs)]
-pub struct Entry {
+pub(crate) struct Entry {
     pub name: String,
     pub pid: u32,
     pub dir: String,
@@ -44,7 +44,7 @@ struct ClusterFile {
 
 impl Entry {
     /// A node and the process that it runs in.
-    pub fn new(node: &NodePlan, pid: u32) -> Self {
+    pub(crate) fn new(node: &NodePlan, pid: u32) -> Self {
         Self {
             name: node.name.clone(),
             pid,
@@ -61,12 +61,12 @@ impl Entry {
     }
 
     /// The data centre in which it stands.
-    pub fn dc(&self) -> &str {
+    pub(crate) fn dc(&self) -> &str {
         self.dc.as_deref().unwrap_or(data_centres::FIRST)
     }
 
     /// Where it answers this program without a key.
-    pub fn endpoint(&self) -> Endpoint {
+    pub(crate) fn endpoint(&self) -> Endpoint {
         match &self.admin_socket {
             Some(path) => Endpoint::Unix(path.into()),
             None => Endpoint::Plain(self.http.clone()),
@@ -78,7 +78,7 @@ impl Entry {
 ///
 /// # Errors
 /// The directory can't be written to.
-pub fn write(dir: &Path, nodes: Vec<Entry>) -> std::io::Result<()> {
+pub(crate) fn write(dir: &Path, nodes: Vec<Entry>) -> std::io::Result<()> {
     let text = serde_json::to_string(&ClusterFile { nodes }).map_err(std::io::Error::other)?;
     let path = dir.join("cluster.json.new");
     std::fs::write(&path, text + "\n")?;
@@ -86,13 +86,13 @@ pub fn write(dir: &Path, nodes: Vec<Entry>) -> std::io::Result<()> {
 }
 
 /// The nodes that the file named last; none if it can't be read.
-pub fn read(dir: &Path) -> Vec<Entry> {
+pub(crate) fn read(dir: &Path) -> Vec<Entry> {
     let text = std::fs::read(dir.join("cluster.json")).unwrap_or_default();
     serde_json::from_slice(&text).map_or_else(|_| Vec::new(), |file: ClusterFile| file.nodes)
 }
 
 /// Prints nodes as a table. It has a column of data centres only if a node names one.
-pub fn print(nodes: &[Entry]) {
+pub(crate) fn print(nodes: &[Entry]) {
     let has_dcs = nodes.iter().any(|node| node.dc.is_some());
     let mut table = Table::new();
     let titles = ["node", "pid", "HTTP", "Redis", "DynamoDB", "memcached", "directory"];

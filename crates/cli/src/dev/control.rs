@@ -28,7 +28,7 @@ type ChangeRequest = Option<u16>;
 type Started = Result<Vec<Entry>, String>;
 
 /// The control socket. Dropping it removes its file.
-pub struct Listener {
+pub(crate) struct Listener {
     pub socket: UnixListener,
     /// `None` for an abstract socket.
     file: Option<PathBuf>,
@@ -61,7 +61,7 @@ impl Drop for Listener {
 ///
 /// # Errors
 /// Another cluster has this base port, or the socket's file can't be made.
-pub fn listen(base_port: u16) -> anyhow::Result<Listener> {
+pub(crate) fn listen(base_port: u16) -> anyhow::Result<Listener> {
     let name = socket_name(base_port);
     match Listener::bind(&name) {
         Err(error) if error.kind() == ErrorKind::AddrInUse => {
@@ -75,7 +75,7 @@ pub fn listen(base_port: u16) -> anyhow::Result<Listener> {
 ///
 /// # Errors
 /// The caller is another user, or its request is malformed.
-pub async fn answer(
+pub(crate) async fn answer(
     mut stream: UnixStream,
     fulfil: impl FnOnce(ChangeRequest) -> anyhow::Result<Vec<Entry>>,
 ) -> anyhow::Result<()> {
@@ -99,7 +99,7 @@ pub async fn answer(
 ///
 /// # Errors
 /// No such cluster runs, or a node does not come up.
-pub async fn add(args: &DevArgs, as_json: bool) -> anyhow::Result<ExitCode> {
+pub(crate) async fn add(args: &DevArgs, as_json: bool) -> anyhow::Result<ExitCode> {
     let base_port = args
         .dir
         .as_deref()

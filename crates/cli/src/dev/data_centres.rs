@@ -5,12 +5,12 @@ use anyhow::ensure;
 use torc_core::base::limits::REPLICAS_MAX;
 
 /// More could not each hold a replica of a key.
-pub const COUNT_MAX: u16 = REPLICAS_MAX as u16;
+pub(crate) const COUNT_MAX: u16 = REPLICAS_MAX as u16;
 /// Where a node stands whose configuration names no data centre.
-pub const FIRST: &str = "dc1";
+pub(crate) const FIRST: &str = "dc1";
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct DataCentres {
+pub(crate) struct DataCentres {
     pub count: u16,
 }
 
@@ -19,7 +19,7 @@ impl DataCentres {
     ///
     /// # Errors
     /// One of them would have no node.
-    pub fn new(count: u16, nodes: u16) -> anyhow::Result<Self> {
+    pub(crate) fn new(count: u16, nodes: u16) -> anyhow::Result<Self> {
         ensure!(
             count <= nodes,
             "--dcs is {count} and --nodes is {nodes}: each data centre needs a node; raise --nodes or leave it out"
@@ -28,7 +28,7 @@ impl DataCentres {
     }
 
     /// Those of an existing cluster, whose nodes stand in these. Other names than ours were given by hand.
-    pub fn held(names: impl Iterator<Item = String>) -> Self {
+    pub(crate) fn held(names: impl Iterator<Item = String>) -> Self {
         let numbers = names.filter_map(|name| name.strip_prefix("dc")?.parse().ok());
         let highest = numbers.filter(|number| (1..=COUNT_MAX).contains(number)).max();
         Self {
@@ -37,7 +37,7 @@ impl DataCentres {
     }
 
     /// The setting `dc` of the node with this number; `None` if there is only one data centre.
-    pub fn of_node(self, number: u16) -> Option<String> {
+    pub(crate) fn of_node(self, number: u16) -> Option<String> {
         (self.count > 1).then(|| format!("dc{}", (number - 1) % self.count + 1))
     }
 }

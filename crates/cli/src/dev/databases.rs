@@ -15,12 +15,12 @@ use crate::cluster::shared_buckets;
 use crate::failure::Failure;
 
 /// A database's number and its bucket.
-pub type Database = (u8, String);
+pub(crate) type Database = (u8, String);
 
 /// A node has refused the mapping of `--database`.
 #[derive(Debug, thiserror::Error)]
 #[error("--database: {0}")]
-pub struct Refused(String);
+pub(crate) struct Refused(String);
 
 impl Refused {
     fn of(failure: &Failure) -> Self {
@@ -38,14 +38,14 @@ impl Refused {
 }
 
 /// Reads `NUMBER=BUCKET`.
-pub fn parse(text: &str) -> Result<Database, &'static str> {
+pub(crate) fn parse(text: &str) -> Result<Database, &'static str> {
     let parts = text.split_once('=');
     let database = parts.and_then(|(number, bucket)| Some((number.parse().ok()?, bucket.to_owned())));
     database.ok_or("write a number, `=` and a bucket, as in 2=default")
 }
 
 /// Asks a node to map these databases to their buckets. The node answers when all nodes know the mapping.
-pub async fn set(databases: &[Database], node: &Entry) -> anyhow::Result<()> {
+pub(crate) async fn set(databases: &[Database], node: &Entry) -> anyhow::Result<()> {
     let body = json!(Databases::from_iter(databases.to_vec())).to_string();
     match Client::send(&node.endpoint(), Method::POST, "/v1/cluster/databases", body.into()).await {
         Ok(answer) if answer.status == 204 => {
@@ -68,7 +68,7 @@ pub async fn set(databases: &[Database], node: &Entry) -> anyhow::Result<()> {
 
 /// Says so if the bucket `redis` lacks the mode that `--redis` asks for. The node is asked, because a file without the
 /// setting does not tell which default its cluster was founded with.
-pub async fn warn_if_ignored(asked: RedisMode, node: &Entry) {
+pub(crate) async fn warn_if_ignored(asked: RedisMode, node: &Entry) {
     let held = match describe("redis", node).await.map(|bucket| bucket.mode) {
         Some(BucketMode::Available) => RedisMode::Available,
         Some(BucketMode::Consistent) => RedisMode::Consistent,
@@ -88,7 +88,7 @@ async fn describe(bucket: &str, node: &Entry) -> Option<BucketView> {
 
 /// Prints which databases are available, merging or consistent. The node is asked, because a reused directory keeps
 /// its modes and mappings whatever the flags say. A database whose bucket the node does not describe is left out.
-pub async fn print_modes(node: &Entry) {
+pub(crate) async fn print_modes(node: &Entry) {
     let Ok(body) = ready::ask(node, "/v1/cluster").await else {
         return;
     };

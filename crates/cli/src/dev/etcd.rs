@@ -21,13 +21,13 @@ fn is_ours(port: &Value) -> bool {
 }
 
 /// True if a node's file has a port for the bucket.
-pub fn is_configured(file: &Table) -> bool {
+pub(crate) fn is_configured(file: &Table) -> bool {
     let ports = file.get("etcd").and_then(|etcd| etcd.get("ports")?.as_array());
     ports.is_some_and(|ports| ports.iter().any(is_ours))
 }
 
 /// Adds the bucket and its port to a node's file. Other buckets and ports stay.
-pub fn configure(file: &mut Table, base_port: u16) -> anyhow::Result<()> {
+pub(crate) fn configure(file: &mut Table, base_port: u16) -> anyhow::Result<()> {
     let section = file.entry("etcd").or_insert_with(|| Table::new().into());
     let ports = list_in(section.as_table_mut().context("`etcd` is no section")?, "ports")?;
     ports.retain(|port| !is_ours(port));
@@ -46,7 +46,7 @@ fn list_in<'a>(table: &'a mut Table, name: &str) -> anyhow::Result<&'a mut Vec<V
 }
 
 /// Waits until all nodes know the bucket. A cluster that was founded without it creates it once it serves.
-pub async fn wait_for_bucket(nodes: &[Entry]) -> anyhow::Result<()> {
+pub(crate) async fn wait_for_bucket(nodes: &[Entry]) -> anyhow::Result<()> {
     let until = Instant::now() + BUCKET_TIME_MAX;
     for node in nodes.iter().filter(|node| node.etcd.is_some()) {
         while ready::ask(node, &bucket_path(BUCKET)).await.is_err() {
@@ -61,7 +61,7 @@ pub async fn wait_for_bucket(nodes: &[Entry]) -> anyhow::Result<()> {
     Ok(())
 }
 
-pub fn print_endpoints(nodes: &[Entry]) {
+pub(crate) fn print_endpoints(nodes: &[Entry]) {
     let endpoints = Vec::from_iter(nodes.iter().filter_map(|node| node.etcd.as_deref()));
     if !endpoints.is_empty() {
         println!(

@@ -28,7 +28,7 @@ const MIB: u64 = 1 << 20;
 
 /// One node of the plan.
 #[derive(Clone, Debug)]
-pub struct NodePlan {
+pub(crate) struct NodePlan {
     number: u16,
     /// `n1`, `n2`, …
     pub name: String,
@@ -44,7 +44,7 @@ pub struct NodePlan {
 
 /// The cluster that is to run.
 #[derive(Debug)]
-pub struct ClusterPlan {
+pub(crate) struct ClusterPlan {
     /// Where everything lives.
     pub dir: PathBuf,
     /// The directory is ours to remove at the end.
@@ -67,42 +67,42 @@ pub struct ClusterPlan {
 
 impl NodePlan {
     /// `127.0.0.1:port` of one of the node's ports.
-    pub fn address(&self, port: u16) -> String {
+    pub(crate) fn address(&self, port: u16) -> String {
         format!("{LOOPBACK}:{}", self.base_port + port)
     }
 
     /// The path of the node's admin socket; `None` unless the node is secured.
-    pub fn admin_socket(&self) -> Option<PathBuf> {
+    pub(crate) fn admin_socket(&self) -> Option<PathBuf> {
         self.is_secured.then(|| self.dir.join(ADMIN_SOCKET))
     }
 
     /// True if its directory says that it is no member any more.
-    pub fn has_departed(&self) -> bool {
+    pub(crate) fn has_departed(&self) -> bool {
         Departure::of(&self.dir).is_some()
     }
 
     /// Its configuration file.
-    pub fn config(&self) -> PathBuf {
+    pub(crate) fn config(&self) -> PathBuf {
         self.dir.join("torc.toml")
     }
 
     /// Whether the DynamoDB port is open. The node's file decides; without a setting there, `--insecure` closes it.
-    pub fn serves_dynamodb(&self) -> bool {
+    pub(crate) fn serves_dynamodb(&self) -> bool {
         let enabled = self.setting("dynamodb", "enabled").and_then(|value| value.as_bool());
         enabled.unwrap_or(!self.flags.contains(&"--insecure"))
     }
 
-    pub fn serves_memcached(&self) -> bool {
+    pub(crate) fn serves_memcached(&self) -> bool {
         self.setting("memcached", "bucket")
             .is_some_and(|name| name.as_str() != Some(""))
     }
 
-    pub fn serves_etcd(&self) -> bool {
+    pub(crate) fn serves_etcd(&self) -> bool {
         self.file().is_some_and(|file| etcd::is_configured(&file))
     }
 
     /// The data centre that its file names.
-    pub fn dc(&self) -> Option<String> {
+    pub(crate) fn dc(&self) -> Option<String> {
         self.file()?.get("dc")?.as_str().map(str::to_owned)
     }
 
@@ -124,7 +124,7 @@ impl NodePlan {
 
 impl ClusterPlan {
     /// Checks everything that could go wrong before a process starts, and writes the configuration files.
-    pub fn make(args: &DevArgs) -> anyhow::Result<Self> {
+    pub(crate) fn make(args: &DevArgs) -> anyhow::Result<Self> {
         let (dir, temporary) = match &args.dir {
             Some(dir) => {
                 fs::create_dir_all(dir).with_context(|| format!("cannot make the directory {}", dir.display()))?;
@@ -194,7 +194,7 @@ impl ClusterPlan {
     }
 
     /// Plans one more node. It may get the number of a node that has left, whose directory holds nothing of worth.
-    pub fn add(&mut self) -> anyhow::Result<NodePlan> {
+    pub(crate) fn add(&mut self) -> anyhow::Result<NodePlan> {
         let is_free = |number: &u16| {
             let dir = self.dir.join(name(*number));
             let is_planned = self.nodes.iter().any(|node| node.number == *number);
@@ -213,7 +213,7 @@ impl ClusterPlan {
     }
 
     /// Takes a node out of the plan. Its directory stays.
-    pub fn remove(&mut self, node: &NodePlan) -> anyhow::Result<()> {
+    pub(crate) fn remove(&mut self, node: &NodePlan) -> anyhow::Result<()> {
         self.nodes.retain(|other| other.number != node.number);
         self.write_configs()
     }
@@ -476,7 +476,7 @@ fn held(dir: &Path) -> Vec<u16> {
 ///
 /// # Errors
 /// None runs there.
-pub fn running_base_port(dir: &Path) -> anyhow::Result<u16> {
+pub(crate) fn running_base_port(dir: &Path) -> anyhow::Result<u16> {
     let is_locked = |file: &File| matches!(file.try_lock_shared(), Err(TryLockError::WouldBlock));
     let file = File::open(dir.join(LOCK)).ok().filter(is_locked);
     let base_port = file.and_then(|file| std::io::read_to_string(file).ok()?.parse().ok());

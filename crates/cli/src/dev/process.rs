@@ -15,7 +15,7 @@ use super::plan::NodePlan;
 use super::program;
 
 /// One node while the cluster runs.
-pub struct Process {
+pub(crate) struct Process {
     /// Which node it is.
     pub plan: NodePlan,
     /// `None` once it is dead.
@@ -37,7 +37,7 @@ impl Process {
     ///
     /// # Errors
     /// If the process can't be spawned.
-    pub fn start(plan: NodePlan) -> anyhow::Result<Self> {
+    pub(crate) fn start(plan: NodePlan) -> anyhow::Result<Self> {
         let (child, stdin) = spawn(&plan)?;
         Ok(Self {
             plan,
@@ -51,12 +51,12 @@ impl Process {
     }
 
     /// What `cluster.json` says of it.
-    pub fn entry(&self) -> Entry {
+    pub(crate) fn entry(&self) -> Entry {
         Entry::new(&self.plan, self.pid)
     }
 
     /// Signals the child, if there is one. Until it is waited for, no other process can have its id.
-    pub fn signal(&self, signal: Signal) {
+    pub(crate) fn signal(&self, signal: Signal) {
         if let Some(pid) = self
             .child
             .as_ref()
@@ -70,7 +70,7 @@ impl Process {
     ///
     /// # Errors
     /// The system refuses.
-    pub async fn kill(&mut self) -> std::io::Result<()> {
+    pub(crate) async fn kill(&mut self) -> std::io::Result<()> {
         if let Some(child) = &mut self.child {
             child.kill().await?;
         }
@@ -81,7 +81,7 @@ impl Process {
     }
 
     /// True if it runs, whoever started it.
-    pub fn is_running(&self) -> bool {
+    pub(crate) fn is_running(&self) -> bool {
         self.child.is_some() || self.by_hand.is_some()
     }
 }
@@ -129,7 +129,7 @@ fn spawn(node: &NodePlan) -> anyhow::Result<(Child, Option<ChildStdin>)> {
 }
 
 /// Waits for the first running node to exit.
-pub async fn first_death(processes: &mut [Process]) -> (usize, std::io::Result<ExitStatus>) {
+pub(crate) async fn first_death(processes: &mut [Process]) -> (usize, std::io::Result<ExitStatus>) {
     let mut waits: Vec<_> = processes
         .iter_mut()
         .enumerate()
@@ -147,7 +147,7 @@ pub async fn first_death(processes: &mut [Process]) -> (usize, std::io::Result<E
 }
 
 /// How a process ended, in words.
-pub fn ended(status: ExitStatus) -> String {
+pub(crate) fn ended(status: ExitStatus) -> String {
     use std::os::unix::process::ExitStatusExt;
     match (status.code(), status.signal()) {
         (Some(code), _) => format!("ended with exit code {code}"),
@@ -157,7 +157,7 @@ pub fn ended(status: ExitStatus) -> String {
 }
 
 /// What a node last said on stderr.
-pub fn last_words(dir: &Path) -> String {
+pub(crate) fn last_words(dir: &Path) -> String {
     const LINES: usize = 20;
     let text = std::fs::read(dir.join("stderr")).unwrap_or_default();
     let text = String::from_utf8_lossy(&text);

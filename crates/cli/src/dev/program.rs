@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use anyhow::Context;
 
 /// An absolute path, or a bare name that is looked up in `PATH`.
-pub fn path() -> anyhow::Result<PathBuf> {
+pub(crate) fn path() -> anyhow::Result<PathBuf> {
     // Linux knows the file only through /proc.
     let found = std::env::current_exe().or_else(|error| as_started().ok_or(error));
     found.context("cannot find this program's file")

@@ -15,9 +15,9 @@ use super::cluster_file::Entry;
 use crate::client::Client;
 
 /// How long the nodes may take to become ready.
-pub const TIME_MAX: Duration = Duration::from_secs(60);
+pub(crate) const TIME_MAX: Duration = Duration::from_secs(60);
 /// How often the nodes are asked whether they are ready.
-pub const POLL: Duration = Duration::from_millis(40);
+pub(crate) const POLL: Duration = Duration::from_millis(40);
 /// A frozen node must not block the supervisor.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(2);
 
@@ -25,7 +25,7 @@ const ANSWER_TIME_MAX: Duration = Duration::from_secs(2);
 ///
 /// # Errors
 /// What is still missing at `give_up`.
-pub async fn is_ready(nodes: &[Entry], give_up: Instant) -> anyhow::Result<bool> {
+pub(crate) async fn is_ready(nodes: &[Entry], give_up: Instant) -> anyhow::Result<bool> {
     for node in nodes {
         match check_alive(node, nodes).await {
             Ok(()) => {}
@@ -59,7 +59,7 @@ async fn check_alive(node: &Entry, nodes: &[Entry]) -> Result<(), String> {
 ///
 /// # Errors
 /// Why it does not say.
-pub async fn members(node: &Entry) -> Result<Vec<NodeRow>, String> {
+pub(crate) async fn members(node: &Entry) -> Result<Vec<NodeRow>, String> {
     let body = ask(node, "/v1/cluster").await?;
     let ClusterView { mut nodes, .. } = serde_json::from_slice(&body).map_err(|error| error.to_string())?;
     nodes.retain(|row| row.state != NodeState::Removed);
@@ -70,7 +70,7 @@ pub async fn members(node: &Entry) -> Result<Vec<NodeRow>, String> {
 ///
 /// # Errors
 /// The node does not answer in time, or with another status than 200.
-pub async fn ask(node: &Entry, target: &str) -> Result<Bytes, String> {
+pub(crate) async fn ask(node: &Entry, target: &str) -> Result<Bytes, String> {
     match timeout(ANSWER_TIME_MAX, Client::ask(&node.endpoint(), target)).await {
         Ok(Ok(answer)) if answer.status == 200 => Ok(answer.body),
         Ok(Ok(answer)) => Err(String::from_utf8_lossy(&answer.body).trim().to_owned()),

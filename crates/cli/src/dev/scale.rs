@@ -41,7 +41,7 @@ impl FromStr for Scale {
 
 /// Sets `[scaling]` in a node's file, keeping the times and thresholds that are there. Without `scale` it turns off
 /// what an earlier `--scale` turned on.
-pub fn configure(file: &mut Table, scale: Option<Scale>, base_port: u16) -> anyhow::Result<()> {
+pub(crate) fn configure(file: &mut Table, scale: Option<Scale>, base_port: u16) -> anyhow::Result<()> {
     let mut table = file
         .get("scaling")
         .and_then(Value::as_table)

@@ -24,7 +24,7 @@ const USER: &str = "dev";
 ///
 /// # Errors
 /// `--secure` is given for a cluster that was made without it, or the token's file can't be found or written.
-pub fn token_file(dir: &Path, is_wanted: bool, configs: &[PathBuf]) -> anyhow::Result<Option<PathBuf>> {
+pub(crate) fn token_file(dir: &Path, is_wanted: bool, configs: &[PathBuf]) -> anyhow::Result<Option<PathBuf>> {
     let path = dir.join("token");
     if let Some(named) = configs.iter().find_map(|config| token_file_in(config)) {
         // The directory may have been moved.
@@ -60,7 +60,7 @@ fn token_file_in(config: &Path) -> Option<PathBuf> {
 
 /// The user and the files with which clients connect.
 #[derive(Debug, Serialize)]
-pub struct Login {
+pub(crate) struct Login {
     user: &'static str,
     profile: PathBuf,
     key_file: PathBuf,
@@ -75,7 +75,7 @@ impl Login {
     ///
     /// # Errors
     /// The node refuses, or the directory can't be written to.
-    pub async fn make(dir: &Path, node: &Entry, nodes: &[Entry]) -> anyhow::Result<Self> {
+    pub(crate) async fn make(dir: &Path, node: &Entry, nodes: &[Entry]) -> anyhow::Result<Self> {
         let mut login = Self {
             user: USER,
             profile: dir.join("profile.toml"),
@@ -96,7 +96,7 @@ impl Login {
     }
 
     /// Prints how to connect to a node. The key stays in its file.
-    pub fn print(&self, node: &Entry) {
+    pub(crate) fn print(&self, node: &Entry) {
         let [profile, key, ca] =
             [&self.profile, &self.key_file, &self.ca_file].map(|path| shell_word(&path.display().to_string()));
         let (host, port) = node.resp.rsplit_once(':').unwrap_or_default();

@@ -27,7 +27,7 @@ const RESTART_AFTER: Duration = Duration::from_secs(1);
 const CHECK_EVERY: Duration = Duration::from_millis(500);
 
 /// Runs a plan.
-pub struct Supervisor {
+pub(crate) struct Supervisor {
     plan: ClusterPlan,
     restart: bool,
     processes: Vec<Process>,
@@ -37,7 +37,7 @@ pub struct Supervisor {
 }
 
 impl Supervisor {
-    pub fn new(plan: ClusterPlan, restart: bool) -> Self {
+    pub(crate) fn new(plan: ClusterPlan, restart: bool) -> Self {
         Self {
             plan,
             restart,
@@ -48,7 +48,7 @@ impl Supervisor {
     }
 
     /// Runs until SIGINT or SIGTERM.
-    pub async fn run(mut self, args: &DevArgs, as_json: bool) -> anyhow::Result<ExitCode> {
+    pub(crate) async fn run(mut self, args: &DevArgs, as_json: bool) -> anyhow::Result<ExitCode> {
         let mut interrupt = signal(SignalKind::interrupt())?;
         let mut terminate = signal(SignalKind::terminate())?;
         let started = tokio::select! {
@@ -162,7 +162,7 @@ impl Supervisor {
     ///
     /// # Errors
     /// Why the next node could not be started. Those before it run.
-    pub fn have_nodes(&mut self, count: usize) -> anyhow::Result<Vec<Entry>> {
+    pub(crate) fn have_nodes(&mut self, count: usize) -> anyhow::Result<Vec<Entry>> {
         let mut started = Vec::new();
         while self.processes.len() < count {
             let node = self.plan.add()?;

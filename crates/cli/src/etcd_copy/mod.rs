@@ -2,7 +2,7 @@
 //! `torc import` both do that.
 
 mod rebase;
-pub mod snapshot;
+pub(crate) mod snapshot;
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -26,7 +26,7 @@ const PART_BYTES: usize = 1 << 20;
 const INCOMPLETE: &str = "the copy is incomplete, so the bucket serves no client; drop it, create it, and load again";
 
 /// A store at one revision.
-pub trait Source {
+pub(crate) trait Source {
     fn next_key(&mut self) -> Result<Option<KeyValue>, Failure>;
     fn leases(&mut self) -> Result<Vec<i64>, Failure>;
     /// The TTL with which a lease was granted; `None` if it has ended.
@@ -34,7 +34,7 @@ pub trait Source {
 }
 
 /// The copy as it is sent, in parts.
-pub struct Copy<'a> {
+pub(crate) struct Copy<'a> {
     session: &'a mut Session,
     bucket: &'a str,
     value_bytes_max: usize,
@@ -49,7 +49,7 @@ pub struct Copy<'a> {
 }
 
 /// The settings of a bucket, which must serve etcd's API.
-pub fn settings_of(bucket: &str, session: &mut Session) -> Result<BucketView, Failure> {
+pub(crate) fn settings_of(bucket: &str, session: &mut Session) -> Result<BucketView, Failure> {
     let settings = buckets::read(bucket, session)?;
     if settings.api != Some(BucketApi::Etcd) {
         let why = format!("bucket '{bucket}' does not serve etcd's API; create one with --api etcd");
@@ -60,7 +60,12 @@ pub fn settings_of(bucket: &str, session: &mut Session) -> Result<BucketView, Fa
 
 impl<'a> Copy<'a> {
     /// A copy of a store at this revision. A trial sends no key or lease.
-    pub fn new(bucket: &'a str, revision: i64, is_trial: bool, session: &'a mut Session) -> Result<Self, Failure> {
+    pub(crate) fn new(
+        bucket: &'a str,
+        revision: i64,
+        is_trial: bool,
+        session: &'a mut Session,
+    ) -> Result<Self, Failure> {
         let value_bytes_max = settings_of(bucket, session)?.value_bytes_max as usize;
         Ok(Self {
             session,
@@ -80,7 +85,7 @@ impl<'a> Copy<'a> {
 
     /// Sends all keys and leases, and returns the number of leases. `added` is told of each key whether its lease has
     /// lasted. `untouched` rewords a failure before the first write.
-    pub fn send_all(
+    pub(crate) fn send_all(
         mut self,
         source: &mut dyn Source,
         added: &mut dyn FnMut(bool),

@@ -12,7 +12,7 @@ use crate::input::rereadable::Rereadable;
 use crate::input::unreadable;
 use crate::session::Session;
 
-pub struct Snapshot {
+pub(crate) struct Snapshot {
     /// What errors call it.
     pub name: String,
     /// How many keys it has.
@@ -22,7 +22,7 @@ pub struct Snapshot {
 
 impl Snapshot {
     /// Reads the whole file once, so that a damaged one is refused before anything is written.
-    pub fn open(input: &Rereadable) -> Result<Self, Failure> {
+    pub(crate) fn open(input: &Rereadable) -> Result<Self, Failure> {
         let file = input.plain_file()?;
         let name = input.name.clone();
         let reader = Reader::open(file).map_err(|error| unreadable(&name, &error))?;
@@ -33,16 +33,16 @@ impl Snapshot {
         Ok(snapshot)
     }
 
-    pub fn revision(&self) -> i64 {
+    pub(crate) fn revision(&self) -> i64 {
         self.reader.revision
     }
 
-    pub fn checksum(&self) -> Option<Checksum> {
+    pub(crate) fn checksum(&self) -> Option<Checksum> {
         self.reader.checksum
     }
 
     /// Copies the snapshot into a bucket, or only tries that. See [`Copy::send_all`].
-    pub fn copy(
+    pub(crate) fn copy(
         &mut self,
         bucket: &str,
         is_trial: bool,

@@ -15,7 +15,7 @@ use crate::failure::Failure;
 
 /// Gives out a reader's entries, with pieces in place of the records that need converting. Hashes and sets come last,
 /// since only the end of the export shows that they are whole.
-pub struct Conversion {
+pub(crate) struct Conversion {
     /// How many records it has converted or spooled.
     pub records: u64,
     /// The present. It decides about the parts of a counter or a set that expire; the node decides about all else.
@@ -64,7 +64,7 @@ struct Element {
 }
 
 impl Conversion {
-    pub fn new() -> Self {
+    pub(crate) fn new() -> Self {
         let since_1970 = std::time::UNIX_EPOCH.elapsed().unwrap_or_default();
         Self {
             records: 0,
@@ -77,7 +77,7 @@ impl Conversion {
     }
 
     /// As [`Reader::next`].
-    pub fn next(&mut self, reader: &mut Reader<impl Read>) -> Result<Option<Entry>, Failure> {
+    pub(crate) fn next(&mut self, reader: &mut Reader<impl Read>) -> Result<Option<Entry>, Failure> {
         if self.replay.is_none() {
             while let Some(entry) = reader.next()? {
                 if let Some(entry) = self.on_read(entry).map_err(spool_failure)? {
@@ -95,7 +95,7 @@ impl Conversion {
     }
 
     /// How many lines beyond one the last entry stands for.
-    pub fn take_folded(&mut self) -> u64 {
+    pub(crate) fn take_folded(&mut self) -> u64 {
         std::mem::take(&mut self.replayed).saturating_sub(1)
     }
 

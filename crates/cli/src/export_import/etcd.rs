@@ -19,18 +19,18 @@ use crate::session::Session;
 use crate::terminal::note;
 
 /// A snapshot, and the bucket that takes it.
-pub struct Source {
+pub(crate) struct Source {
     pub bucket: String,
     pub snapshot: Snapshot,
 }
 
 /// The file of an etcd bucket in a directory that holds all.
-pub fn file_of(dir: &Path, bucket: &str) -> PathBuf {
+pub(crate) fn file_of(dir: &Path, bucket: &str) -> PathBuf {
     dir.join(format!("{bucket}.db"))
 }
 
 /// Writes a bucket as it is at one revision. `count` is told the keys of each part, and may end the export.
-pub fn write(
+pub(crate) fn write(
     bucket: &str,
     mut output: Output,
     session: &mut Session,
@@ -59,7 +59,12 @@ pub fn write(
 
 impl Source {
     /// Checks a file. `listed` is what the manifest of its directory says of it.
-    pub fn open(bucket: &str, path: Option<&Path>, listed: Option<Sum>, doubts: &mut Doubts) -> Result<Self, Failure> {
+    pub(crate) fn open(
+        bucket: &str,
+        path: Option<&Path>,
+        listed: Option<Sum>,
+        doubts: &mut Doubts,
+    ) -> Result<Self, Failure> {
         let snapshot = Snapshot::open(&Rereadable::open(path)?)?;
         let name = &snapshot.name;
         match snapshot
@@ -75,7 +80,7 @@ impl Source {
     }
 
     /// Checks that the bucket would take all keys. False if it has been written to, and so stays as it is.
-    pub fn is_wanted(&mut self, session: &mut Session) -> Result<bool, Failure> {
+    pub(crate) fn is_wanted(&mut self, session: &mut Session) -> Result<bool, Failure> {
         match (self.snapshot).copy(&self.bucket, true, session, &mut drop, before_anything) {
             Err(why) if why.error["error"] == "precondition_failed" => {
                 note(&format!(

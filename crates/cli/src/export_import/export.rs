@@ -39,7 +39,7 @@ use crate::terminal::progress::ProgressMeter;
 use crate::terminal::{note, print_line, shown};
 
 /// The file that marks a directory whose export did not finish.
-pub const INCOMPLETE: &str = "INCOMPLETE";
+pub(crate) const INCOMPLETE: &str = "INCOMPLETE";
 /// Records that one request asks for.
 const PAGE_ITEMS: usize = 1_000;
 
@@ -86,7 +86,7 @@ type Lines = Vec<(Vec<u8>, u64)>;
 type Formatters = WorkerPool<Part, Result<Lines, Failure>>;
 
 /// Reads one bucket after another. One that can't be read does not keep the others from being exported.
-pub fn run(args: &ExportArgs, session: &mut Session) -> Result<(), Failure> {
+pub(crate) fn run(args: &ExportArgs, session: &mut Session) -> Result<(), Failure> {
     if args.table.is_some() && args.bucket.as_deref().and_then(dynamodb::named_by).is_none() {
         let text = "--table names a file for the schema of a DynamoDB table, ddb.NAME";
         return Err(Failure::local("bad_request", text));
@@ -480,7 +480,7 @@ fn records_path(bucket: &str, r: &str) -> String {
 }
 
 /// The file of a bucket in a directory that holds all.
-pub fn file_of(dir: &Path, bucket: &str) -> PathBuf {
+pub(crate) fn file_of(dir: &Path, bucket: &str) -> PathBuf {
     dir.join(format!("{bucket}.jsonl"))
 }
 
@@ -513,6 +513,6 @@ fn bad_answer(why: &str) -> Failure {
     Failure::local("bad_answer", why)
 }
 
-pub fn unwritable(error: io::Error) -> Failure {
+pub(crate) fn unwritable(error: io::Error) -> Failure {
     Failure::local("unwritable", format!("cannot write the export: {error}"))
 }

@@ -85,7 +85,7 @@ struct Target {
 
 /// What was merged.
 #[derive(Default)]
-pub struct Merged {
+pub(crate) struct Merged {
     pub records: u64,
     /// Records that a consistent bucket or a table has skipped, because their keys exist or they have expired.
     pub skipped: u64,
@@ -130,7 +130,7 @@ struct Import {
 }
 
 /// Sends lines over several connections; the first that is not merged ends it and is named.
-pub fn run(args: &ImportArgs, session: &mut Session) -> Result<(), Failure> {
+pub(crate) fn run(args: &ImportArgs, session: &mut Session) -> Result<(), Failure> {
     let mut doubts = Doubts::new(args.partial);
     let bucket = args.bucket.as_deref().unwrap_or_default();
     let file = args.file.as_deref();

@@ -40,7 +40,7 @@ const NAME_BYTES_MAX: usize = 16 << 10;
 /// One line. Key and sort key are percent-encoded; the record's stored form and the values are in base64.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Line<'a> {
+pub(crate) struct Line<'a> {
     key: Option<Cow<'a, str>>,
     sort: Option<Cow<'a, str>>,
     /// The Redis type, in a consistent bucket.
@@ -60,7 +60,7 @@ pub struct Line<'a> {
 }
 
 /// A record, decoded from its stored form.
-pub enum Content {
+pub(crate) enum Content {
     /// A record of an available bucket.
     Record(Record),
     /// A key of a consistent bucket, or a piece of a large one.
@@ -69,7 +69,7 @@ pub enum Content {
 
 impl Content {
     /// `None` if it is damaged, or of a later release.
-    pub fn decode(stored: &Bytes, is_consistent: bool) -> Option<Self> {
+    pub(crate) fn decode(stored: &Bytes, is_consistent: bool) -> Option<Self> {
         if is_consistent {
             Piece::decode(stored).map(Self::Piece)
         } else {
@@ -88,13 +88,13 @@ impl Content {
 }
 
 /// True if a bucket of this kind takes the export of one of the kind `exported`.
-pub fn takes(kind: &str, exported: &str) -> bool {
+pub(crate) fn takes(kind: &str, exported: &str) -> bool {
     kind == exported || matches!((kind, exported), ("merge", "lww") | ("consistent", "lww" | "merge"))
 }
 
 impl<'a> Line<'a> {
     /// The line of a record, without its proof.
-    pub fn new(key: &'a str, sort: &'a str, record: &'a str, content: &Content) -> Self {
+    pub(crate) fn new(key: &'a str, sort: &'a str, record: &'a str, content: &Content) -> Self {
         let value = |payload: &Payload| match payload {
             Payload::Value(value) => Some(STANDARD.encode(&value.data)),
             Payload::Tombstone | Payload::HashHead | Payload::SetHead | Payload::Member => None,
@@ -139,7 +139,7 @@ impl<'a> Line<'a> {
 }
 
 /// A line that may be imported.
-pub struct Entry {
+pub(crate) struct Entry {
     /// Its line number, from 1.
     pub number: u64,
     /// The key, percent-encoded.
@@ -156,13 +156,13 @@ pub struct Entry {
 
 impl Entry {
     /// About the memory that it takes.
-    pub fn bytes(&self) -> usize {
+    pub(crate) fn bytes(&self) -> usize {
         self.key.len() + self.sort.len() + self.record.len()
     }
 }
 
 /// Reads an export, and checks each line before it gives it out.
-pub struct Reader<R> {
+pub(crate) struct Reader<R> {
     text: Text<R>,
     /// The file and its bucket, for errors.
     origin: String,
@@ -182,7 +182,7 @@ pub struct Reader<R> {
 }
 
 impl<R: Read> Reader<R> {
-    pub fn new(source: R, origin: &str, bucket_kind: &str, allows_part: bool) -> Self {
+    pub(crate) fn new(source: R, origin: &str, bucket_kind: &str, allows_part: bool) -> Self {
         Self {
             text: Text::new(source, None),
             origin: origin.to_owned(),
@@ -198,7 +198,7 @@ impl<R: Read> Reader<R> {
 
     /// The next record; `None` at the end of the input. If the input ends before the export's last line, that is a
     /// *gap*, a sign of an incomplete export: an error unless `allows_part` is set.
-    pub fn next(&mut self) -> Result<Option<Entry>, Failure> {
+    pub(crate) fn next(&mut self) -> Result<Option<Entry>, Failure> {
         let mut bytes = Vec::new();
         loop {
             bytes.clear();
@@ -376,12 +376,12 @@ fn check_size(line: &[u8]) -> Result<(), String> {
 }
 
 /// The failure for an incomplete export, which `--partial` would accept.
-pub fn not_whole(error: &str, why: &str) -> Failure {
+pub(crate) fn not_whole(error: &str, why: &str) -> Failure {
     Failure::local(error, format!("{why}; --partial imports what is there, as it reads"))
 }
 
 /// What is wrong with a file that has JSON, but not a record on each line.
-pub fn misshapen(line: &[u8]) -> Option<&'static str> {
+pub(crate) fn misshapen(line: &[u8]) -> Option<&'static str> {
     if line.starts_with(b"[") {
         Some("it begins a JSON array, and an export has a record on each line; `jq -c '.[]'` makes those")
     } else if line == b"{" {

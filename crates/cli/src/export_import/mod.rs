@@ -2,10 +2,10 @@
 
 mod conversion;
 mod etcd;
-pub mod export;
-pub mod import;
+pub(crate) mod export;
+pub(crate) mod import;
 mod lines;
-pub mod output;
+pub(crate) mod output;
 mod pieces;
 mod proof;
 mod revisions;

@@ -17,7 +17,7 @@ const FOREIGN_ENDINGS: [&str; 13] = [
     "7z", "br", "bz2", "lz", "lz4", "lzma", "tar", "tgz", "xz", "z", "zip", "zst", "zstd",
 ];
 
-pub struct Output {
+pub(crate) struct Output {
     sink: Sink,
     /// Compresses into a buffer, which each write empties into the sink.
     encoder: Option<GzEncoder<Vec<u8>>>,
@@ -32,7 +32,7 @@ enum Sink {
 
 impl Output {
     /// Standard output.
-    pub fn stdout() -> Self {
+    pub(crate) fn stdout() -> Self {
         Self {
             sink: Sink::Stream(Box::new(io::stdout())),
             encoder: None,
@@ -43,7 +43,7 @@ impl Output {
     ///
     /// # Errors
     /// The file system's error, with the path.
-    pub fn create(path: &Path) -> io::Result<Self> {
+    pub(crate) fn create(path: &Path) -> io::Result<Self> {
         let sink = Sink::create(path)?;
         let is_gzip = gzip::has_ending(path) || sink.path().is_some_and(gzip::has_ending);
         let encoder = is_gzip.then(|| GzEncoder::new(Vec::new(), Compression::fast()));
@@ -51,7 +51,7 @@ impl Output {
     }
 
     /// The file that it will replace, however its name was spelt.
-    pub fn path(&self) -> Option<&Path> {
+    pub(crate) fn path(&self) -> Option<&Path> {
         self.sink.path()
     }
 
@@ -59,7 +59,7 @@ impl Output {
     ///
     /// # Errors
     /// If the write fails.
-    pub fn write(&mut self, bytes: &[u8]) -> io::Result<()> {
+    pub(crate) fn write(&mut self, bytes: &[u8]) -> io::Result<()> {
         let Some(encoder) = &mut self.encoder else {
             return self.sink.write(bytes);
         };
@@ -73,7 +73,7 @@ impl Output {
     ///
     /// # Errors
     /// If the file system fails. The older file is still there.
-    pub fn finish(mut self) -> io::Result<()> {
+    pub(crate) fn finish(mut self) -> io::Result<()> {
         if let Some(encoder) = self.encoder.take() {
             self.sink.write(&encoder.finish()?)?;
         }
@@ -92,7 +92,7 @@ impl Write for Output {
 }
 
 /// The warning for a name that promises a format which the file will not have.
-pub fn misleading_name(path: &Path) -> Option<String> {
+pub(crate) fn misleading_name(path: &Path) -> Option<String> {
     has_foreign_ending(path).then(|| {
         format!(
             "{} gets plain text despite its name; only a name in .gz is compressed",
@@ -102,7 +102,7 @@ pub fn misleading_name(path: &Path) -> Option<String> {
 }
 
 /// The warning for a directory of `--all` whose name promises a compressed file or an archive.
-pub fn misleading_directory(path: &Path) -> Option<String> {
+pub(crate) fn misleading_directory(path: &Path) -> Option<String> {
     let misleads = has_foreign_ending(path) || gzip::has_ending(path);
     misleads.then(|| {
         format!(

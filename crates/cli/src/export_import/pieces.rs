@@ -2,7 +2,7 @@
 
 /// The pieces of one bucket, as far as they have come.
 #[derive(Default)]
-pub struct Pieces {
+pub(crate) struct Pieces {
     /// The key whose next piece is due.
     open: Option<String>,
     unfinished: Vec<String>,
@@ -10,7 +10,7 @@ pub struct Pieces {
 
 impl Pieces {
     /// Takes note of the next piece.
-    pub fn note(&mut self, key: &str, is_last: bool) {
+    pub(crate) fn note(&mut self, key: &str, is_last: bool) {
         let before = std::mem::replace(&mut self.open, (!is_last).then(|| key.to_owned()));
         // The open key is unfinished only if another key follows. A key whose type changed during the export begins
         // again at its first piece, and may still be completed.
@@ -18,12 +18,12 @@ impl Pieces {
     }
 
     /// How many keys were followed by another before their last piece.
-    pub fn abandoned(&self) -> usize {
+    pub(crate) fn abandoned(&self) -> usize {
         self.unfinished.len()
     }
 
     /// The keys whose last piece has not come.
-    pub fn unfinished(self) -> impl Iterator<Item = String> {
+    pub(crate) fn unfinished(self) -> impl Iterator<Item = String> {
         self.unfinished.into_iter().chain(self.open)
     }
 }

@@ -10,11 +10,11 @@ use serde::{Deserialize, Serialize};
 use twox_hash::XxHash3_64;
 
 /// The only line in the export of an empty bucket. An empty file could not be told from an export that was lost.
-pub const NO_RECORDS: &str = "{\"line\":0,\"end\":true}\n";
+pub(crate) const NO_RECORDS: &str = "{\"line\":0,\"end\":true}\n";
 
 /// A first line that tells a consistent bucket's revision. Earlier releases take it for the export of an empty bucket,
 /// and would refuse a field of another name.
-pub fn revision_line(revision: u64, has_records: bool) -> String {
+pub(crate) fn revision_line(revision: u64, has_records: bool) -> String {
     format!(
         "{{\"line\":0,\"check\":\"{}\",\"end\":true}}\n",
         revision_check(revision, has_records)
@@ -30,7 +30,7 @@ fn revision_check(revision: u64, has_records: bool) -> String {
 /// The count of a file's records and the end of their hash chain. A manifest keeps one for each file.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "Written", into = "Written")]
-pub struct Sum {
+pub(crate) struct Sum {
     /// How many lines.
     pub records: u64,
     check: u64,
@@ -46,7 +46,7 @@ struct Written {
 
 impl Sum {
     /// The sum of a snapshot of etcd, which has its own checksum.
-    pub fn of_snapshot(records: u64, checksum: &torc_etcd::snapshot::Checksum) -> Self {
+    pub(crate) fn of_snapshot(records: u64, checksum: &torc_etcd::snapshot::Checksum) -> Self {
         let check = u64::from_be_bytes(*checksum.first_chunk().expect("it is longer"));
         Self { records, check }
     }
@@ -68,28 +68,28 @@ impl TryFrom<Written> for Sum {
 }
 
 impl Sum {
-    pub fn add(&mut self, digest: u64) {
+    pub(crate) fn add(&mut self, digest: u64) {
         self.records += 1;
         self.check = XxHash3_64::oneshot_with_seed(self.check, &digest.to_be_bytes());
     }
 }
 
 /// The hash of a line's fields as JSON strings hold them, so a program may format the line anew.
-pub fn digest(key: &str, sort: &str, record: &str) -> u64 {
+pub(crate) fn digest(key: &str, sort: &str, record: &str) -> u64 {
     let hash = |seed, field: &str| XxHash3_64::oneshot_with_seed(seed, field.as_bytes());
     [key, sort, record].into_iter().fold(0, hash)
 }
 
 /// Adds the proof to lines. It holds each back until it is known whether it is the last.
 #[derive(Default)]
-pub struct Prover {
+pub(crate) struct Prover {
     sum: Sum,
     held: Vec<u8>,
 }
 
 impl Prover {
     /// Adds the proof to a JSON object and holds that line back. The line held before is appended to `out`.
-    pub fn push(&mut self, object: &[u8], digest: u64, out: &mut Vec<u8>) {
+    pub(crate) fn push(&mut self, object: &[u8], digest: u64, out: &mut Vec<u8>) {
         if !self.held.is_empty() {
             out.append(&mut self.held);
             out.extend(b"}\n");
@@ -101,7 +101,7 @@ impl Prover {
     }
 
     /// The last line, if there is any, and the sum of all.
-    pub fn finish(mut self) -> (Vec<u8>, Sum) {
+    pub(crate) fn finish(mut self) -> (Vec<u8>, Sum) {
         if !self.held.is_empty() {
             self.held.extend(b",\"end\":true}\n");
         }
@@ -111,7 +111,7 @@ impl Prover {
 
 /// Follows the proof through a file, which may hold several exports one after another.
 #[derive(Default)]
-pub struct Verifier {
+pub(crate) struct Verifier {
     /// The count and check of the current export's lines; `None` before an export's first line and after its last.
     open: Option<Sum>,
     /// The count and check of all lines so far.
@@ -126,7 +126,7 @@ pub struct Verifier {
 
 impl Verifier {
     /// Takes the `check` of a [`revision_line`], and returns the revision. `None` if it was changed.
-    pub fn see_revision(&mut self, check: &str) -> Option<u64> {
+    pub(crate) fn see_revision(&mut self, check: &str) -> Option<u64> {
         let revision = u64::from_str_radix(check.get(..16)?, 16).ok()?;
         let has_records = [false, true]
             .into_iter()
@@ -139,7 +139,7 @@ impl Verifier {
     ///
     /// # Errors
     /// Why the export is incomplete.
-    pub fn see(
+    pub(crate) fn see(
         &mut self,
         line: Option<u64>,
         check: Option<&str>,
@@ -176,7 +176,7 @@ impl Verifier {
     ///
     /// # Errors
     /// Why the export is incomplete.
-    pub fn finish(&self) -> Result<(), String> {
+    pub(crate) fn finish(&self) -> Result<(), String> {
         let cut = |open: Sum| Err(format!("it is cut short after record {}", open.records));
         self.open.or(self.awaits_record.then(Sum::default)).map_or(Ok(()), cut)
     }

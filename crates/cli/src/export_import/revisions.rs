@@ -12,21 +12,21 @@ use crate::session::Session;
 use crate::terminal::note;
 
 /// An export's first line tells the bucket's revision to within this.
-pub const UNTOLD_MAX: u64 = 1 << 30;
+pub(crate) const UNTOLD_MAX: u64 = 1 << 30;
 /// An import continues at least this far above the export, since the exported bucket may have gone on. It is small
 /// enough for the revision clock, which cannot see it, to stay ahead.
 const MARGIN: u64 = 1 << 29;
 
 /// Raises the revision of one bucket.
 #[derive(Default)]
-pub struct Raiser {
+pub(crate) struct Raiser {
     /// The bucket's revision is high enough for lines that tell up to this one.
     covered: Option<u64>,
 }
 
 impl Raiser {
     /// Call this with the highest revision that the lines have told, before they are sent.
-    pub fn cover(&mut self, told: u64, bucket: &str, session: &mut Session) -> Result<(), Failure> {
+    pub(crate) fn cover(&mut self, told: u64, bucket: &str, session: &mut Session) -> Result<(), Failure> {
         if self.covered >= Some(told) {
             return Ok(());
         }

@@ -24,9 +24,9 @@ use crate::session::Session;
 use crate::terminal::shown;
 
 /// The manifest's file name in a backup.
-pub const FILE: &str = "settings.json";
+pub(crate) const FILE: &str = "settings.json";
 /// Far more than the settings of as many buckets and tables as a cluster may have.
-pub const BOUNDS: Bounds = Bounds {
+pub(crate) const BOUNDS: Bounds = Bounds {
     bytes: 16 << 20,
     values: 1 << 19,
     objects: 1 << 17,
@@ -34,7 +34,7 @@ pub const BOUNDS: Bounds = Bounds {
 };
 
 #[derive(Debug, Serialize, Deserialize)]
-pub struct Settings {
+pub(crate) struct Settings {
     /// As `/v1/buckets` shows them. They are kept whole, because any release may have written them.
     buckets: Vec<Value>,
     /// The bucket of each Redis database, by its number; empty if the exporting user lacks the grant `monitor`.
@@ -58,7 +58,7 @@ pub struct Settings {
 
 impl Settings {
     /// The settings that the cluster has now.
-    pub fn of_cluster(session: &mut Session) -> Result<Self, Failure> {
+    pub(crate) fn of_cluster(session: &mut Session) -> Result<Self, Failure> {
         let listed = session.json_of("/v1/buckets")?;
         let may_have_tables = !listed["tables"].is_null() || !listed["tables_error"].is_null();
         let databases = session
@@ -74,7 +74,7 @@ impl Settings {
     }
 
     /// Reads a backup's settings. A directory that somebody has put together by hand may have none.
-    pub fn read(dir: &Path) -> Result<Option<Self>, Failure> {
+    pub(crate) fn read(dir: &Path) -> Result<Option<Self>, Failure> {
         let file = gzip::found(dir.join(FILE));
         let text = File::open(&file).and_then(|file| BOUNDS.read(Text::new(gzip::unpacked(file), None)));
         let parsed = text.and_then(|text| Ok(serde_json::from_str(&text)?));
@@ -93,22 +93,22 @@ impl Settings {
     }
 
     /// Writes the settings into a backup.
-    pub fn write(&self, dir: &Path) -> io::Result<()> {
+    pub(crate) fn write(&self, dir: &Path) -> io::Result<()> {
         let mut output = Output::create(&dir.join(FILE))?;
         output.write(format!("{}\n", serde_json::to_string_pretty(self)?).as_bytes())?;
         output.finish()
     }
 
-    pub fn is_etcd(&self, name: &str) -> bool {
+    pub(crate) fn is_etcd(&self, name: &str) -> bool {
         self.bucket(name).is_some_and(|bucket| bucket["api"] == "etcd")
     }
 
-    pub fn has_databases(&self) -> bool {
+    pub(crate) fn has_databases(&self) -> bool {
         !self.databases.is_empty()
     }
 
     /// The names of the buckets, and the stems of the tables' files.
-    pub fn names(&self) -> impl Iterator<Item = String> {
+    pub(crate) fn names(&self) -> impl Iterator<Item = String> {
         self.buckets
             .iter()
             .map(|bucket| shown(&bucket["name"]))
@@ -120,7 +120,7 @@ impl Settings {
     }
 
     /// `siblings`, `lww`, `merge` or `consistent`, which decides what records fit. `None` if there is no such bucket.
-    pub fn kind_of(&self, name: &str) -> Option<String> {
+    pub(crate) fn kind_of(&self, name: &str) -> Option<String> {
         let bucket = self.bucket(name)?;
         let field = if bucket["mode"] == "consistent" {
             "mode"
@@ -137,7 +137,7 @@ impl Settings {
     }
 
     /// Creates a bucket as it is described here.
-    pub fn create(&self, name: &str, session: &mut Session) -> Result<(), Failure> {
+    pub(crate) fn create(&self, name: &str, session: &mut Session) -> Result<(), Failure> {
         let bucket = self.bucket(name).unwrap_or(&Value::Null);
         let headers = [("if-none-match", "*")];
         let made = session.send(Intent::Change, Method::PUT, &bucket_path(name), &headers, bucket);
@@ -153,7 +153,7 @@ impl Settings {
     }
 
     /// The Redis databases that have another bucket here than in `other`, each with the bucket that it has here.
-    pub fn databases_unlike(&self, other: &Self) -> impl Iterator<Item = (&u8, &String)> {
+    pub(crate) fn databases_unlike(&self, other: &Self) -> impl Iterator<Item = (&u8, &String)> {
         // Invalid names are left out, because an operator will paste the name into a shell.
         let all = self.databases.iter().filter(|(_, bucket)| Bucket::is_name(bucket));
         all.filter(|(number, bucket)| other.has_databases() && other.databases.get(number) != Some(bucket))

@@ -24,14 +24,14 @@ use crate::session::Session;
 use crate::terminal::note;
 
 /// The warning for an export that got no snapshot.
-pub const NO_SNAPSHOT: &str = "the node runs a release before 0.6.0, so consistent buckets and tables are read page by \
+pub(crate) const NO_SNAPSHOT: &str = "the node runs a release before 0.6.0, so consistent buckets and tables are read page by \
                                page, and may lack what changes meanwhile; for the state of one moment, export at an \
                                upgraded node";
 
 /// After this time the user is told why no record is written yet.
 const SILENCE_MAX: Duration = Duration::from_secs(5);
 
-pub struct Snapshot {
+pub(crate) struct Snapshot {
     records: SortedFile,
     pub moment: Moment,
 }
@@ -45,7 +45,7 @@ struct Answer {
 
 impl Snapshot {
     /// `None` if the node is of a release without snapshots. `after_part` may end the work.
-    pub fn fetch(
+    pub(crate) fn fetch(
         bucket: &str,
         session: &mut Session,
         mut after_part: impl FnMut() -> Result<(), Failure>,
@@ -92,7 +92,10 @@ impl Snapshot {
     }
 
     /// Gives `take` the pages of a bucket's export: keys, each with an encoded [`Piece`](torc_redis::Piece).
-    pub fn pieces(&mut self, mut take: impl FnMut(Vec<(Bytes, Bytes)>) -> Result<(), Failure>) -> Result<(), Failure> {
+    pub(crate) fn pieces(
+        &mut self,
+        mut take: impl FnMut(Vec<(Bytes, Bytes)>) -> Result<(), Failure>,
+    ) -> Result<(), Failure> {
         for group in FrozenGroup::all(&self.moment, &Redis::default().into()) {
             let mut cursor: Option<Bytes> = None;
             loop {
@@ -111,7 +114,7 @@ impl Snapshot {
     }
 
     /// Gives `take` the pages of a table's items. False if the snapshot lacks the table.
-    pub fn items(
+    pub(crate) fn items(
         &mut self,
         table: &str,
         mut take: impl FnMut(Vec<Value>) -> Result<(), Failure>,

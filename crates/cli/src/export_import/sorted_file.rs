@@ -20,7 +20,7 @@ const RUN_BYTES: usize = if cfg!(test) { 100 << 10 } else { 8 << 20 };
 const PAGE_BYTES: usize = 1 << 20;
 
 /// Takes writes in any order. Of those with one name, the last counts.
-pub struct Sorter {
+pub(crate) struct Sorter {
     held: BTreeMap<Name, Option<Bytes>>,
     held_bytes: usize,
     file: BlockFile,
@@ -28,7 +28,7 @@ pub struct Sorter {
     runs: Vec<Vec<Block>>,
 }
 
-pub struct SortedFile {
+pub(crate) struct SortedFile {
     file: BlockFile,
     blocks: Vec<Block>,
     /// The block that was read last, and its index.
@@ -47,7 +47,7 @@ struct Block {
 }
 
 impl Sorter {
-    pub fn new() -> io::Result<Self> {
+    pub(crate) fn new() -> io::Result<Self> {
         Ok(Self {
             held: BTreeMap::new(),
             held_bytes: 0,
@@ -56,7 +56,7 @@ impl Sorter {
         })
     }
 
-    pub fn push(&mut self, (name, record): Write) -> io::Result<()> {
+    pub(crate) fn push(&mut self, (name, record): Write) -> io::Result<()> {
         self.held_bytes += ITEM_BYTES + name.len() + record.as_ref().map_or(0, Bytes::len);
         self.held.insert(name, record);
         if self.held_bytes >= RUN_BYTES {
@@ -76,7 +76,7 @@ impl Sorter {
 
 impl SortedFile {
     /// The records that are left after the writes of all sorters. Those of a later sorter count as later.
-    pub fn merge(mut sorters: Vec<Sorter>) -> io::Result<Self> {
+    pub(crate) fn merge(mut sorters: Vec<Sorter>) -> io::Result<Self> {
         sorters.iter_mut().try_for_each(Sorter::end_run)?;
         let runs = (sorters.iter()).flat_map(|sorter| sorter.runs.iter().map(|run| sorter.file.writes_of(run)));
         let mut runs = Vec::from_iter(runs.rev());
@@ -104,7 +104,7 @@ impl SortedFile {
     }
 
     /// The first records of a range, which is read forwards.
-    pub fn scan(&mut self, range: &Range) -> io::Result<Page> {
+    pub(crate) fn scan(&mut self, range: &Range) -> io::Result<Page> {
         let mut page = Page::default();
         let mut bytes = 0;
         let after = self.blocks.partition_point(|block| block.first <= range.start);

@@ -24,7 +24,7 @@ use crate::terminal::note;
 
 /// All that one import reads.
 #[derive(Default)]
-pub struct Sources {
+pub(crate) struct Sources {
     pub buckets: Vec<Source>,
     pub tables: Vec<TableSource>,
     pub etcd: Vec<etcd::Source>,
@@ -33,7 +33,7 @@ pub struct Sources {
 }
 
 /// What to read into a bucket.
-pub struct Source {
+pub(crate) struct Source {
     /// The bucket that takes it.
     pub bucket: String,
     /// What errors call it.
@@ -50,7 +50,7 @@ pub struct Source {
 }
 
 /// Problems with a backup that are tolerated, with a warning.
-pub struct Doubts {
+pub(crate) struct Doubts {
     allows_part: bool,
     gaps: Vec<String>,
     /// The buckets whose exports have no proof, because an older release wrote them.
@@ -58,7 +58,7 @@ pub struct Doubts {
 }
 
 impl Doubts {
-    pub fn new(allows_part: bool) -> Self {
+    pub(crate) fn new(allows_part: bool) -> Self {
         Self {
             allows_part,
             gaps: Vec::new(),
@@ -67,7 +67,7 @@ impl Doubts {
     }
 
     /// Fails, unless `--partial` is given: the gap is then kept for a warning.
-    pub fn found_gap(&mut self, why: String) -> Result<(), Failure> {
+    pub(crate) fn found_gap(&mut self, why: String) -> Result<(), Failure> {
         if !self.allows_part {
             return Err(not_whole("incomplete", &why));
         }
@@ -76,7 +76,7 @@ impl Doubts {
     }
 
     /// Prints the warnings that were not printed yet.
-    pub fn tell(&mut self) {
+    pub(crate) fn tell(&mut self) {
         for gap in self.gaps.drain(..) {
             note(&format!("note: only a part is imported: {gap}"));
         }
@@ -105,7 +105,7 @@ impl Source {
     }
 
     /// Reads on from the file's current position.
-    pub fn reader(&self, doubts: &Doubts) -> Reader<Box<dyn Read + '_>> {
+    pub(crate) fn reader(&self, doubts: &Doubts) -> Reader<Box<dyn Read + '_>> {
         Reader::new(
             gzip::unpacked(&self.file),
             &self.origin,
@@ -115,7 +115,7 @@ impl Source {
     }
 
     /// Validates what a reader has read to its end.
-    pub fn judge(&self, reader: Reader<impl Read>, doubts: &mut Doubts) -> Result<(), Failure> {
+    pub(crate) fn judge(&self, reader: Reader<impl Read>, doubts: &mut Doubts) -> Result<(), Failure> {
         let verifier = reader.verifier;
         let origin = &self.origin;
         let records = verifier.sum.records;
@@ -162,7 +162,7 @@ impl Source {
 }
 
 /// The export of one bucket.
-pub fn of_file(
+pub(crate) fn of_file(
     bucket: &str,
     path: Option<&Path>,
     doubts: &mut Doubts,
@@ -211,7 +211,7 @@ pub fn of_file(
 }
 
 /// The files of a directory. Once they are found good, the buckets that are missing are created.
-pub fn of_directory(dir: &Path, doubts: &mut Doubts, session: &mut Session) -> Result<Sources, Failure> {
+pub(crate) fn of_directory(dir: &Path, doubts: &mut Doubts, session: &mut Session) -> Result<Sources, Failure> {
     let then = Settings::read(dir)?;
     let now = Settings::of_cluster(session)?;
     let sources = checked(dir, then.as_ref(), &now, doubts, session).map_err(before_anything)?;
@@ -377,7 +377,7 @@ fn find_missing(dir: &Path, then: &Settings, buckets: &[String], doubts: &mut Do
 }
 
 /// The buckets that have a file in a directory, plain or in gzip.
-pub fn buckets_in(dir: &Path) -> io::Result<Vec<String>> {
+pub(crate) fn buckets_in(dir: &Path) -> io::Result<Vec<String>> {
     let bucket_of = |path: PathBuf| {
         let path = gzip::without_ending(&path);
         let bucket = path.file_stem()?.to_string_lossy().into_owned();
@@ -424,6 +424,6 @@ fn kinds(buckets: &[String], dir: &Path, then: Option<&Settings>, now: &Settings
     Ok(kinds)
 }
 
-pub fn before_anything(failure: Failure) -> Failure {
+pub(crate) fn before_anything(failure: Failure) -> Failure {
     failure.reworded(|why| format!("nothing was imported: {why}"))
 }

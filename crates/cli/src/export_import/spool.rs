@@ -10,7 +10,7 @@ use std::io::{self, BufReader, BufWriter, Read, Seek, Write};
 use super::lines::Entry;
 
 /// Takes lines in any order.
-pub struct Spool {
+pub(crate) struct Spool {
     /// For each line its number, and then its key, sort key and record, each after its length. Numbers have 8 bytes.
     file: BufWriter<File>,
     length: u64,
@@ -19,7 +19,7 @@ pub struct Spool {
 }
 
 /// Gives out the lines of one key after another, heads first.
-pub struct Replay {
+pub(crate) struct Replay {
     file: BufReader<File>,
     position: u64,
     /// Where the present run ends.
@@ -37,7 +37,7 @@ struct Run {
 }
 
 impl Spool {
-    pub fn new() -> io::Result<Self> {
+    pub(crate) fn new() -> io::Result<Self> {
         Ok(Self {
             file: BufWriter::new(tempfile::tempfile()?),
             length: 0,
@@ -46,7 +46,7 @@ impl Spool {
         })
     }
 
-    pub fn push(&mut self, entry: &Entry) -> io::Result<()> {
+    pub(crate) fn push(&mut self, entry: &Entry) -> io::Result<()> {
         let start = self.length;
         self.write(&entry.number.to_le_bytes())?;
         for part in [entry.key.as_bytes(), entry.sort.as_bytes(), &entry.record[..]] {
@@ -66,7 +66,7 @@ impl Spool {
         Ok(())
     }
 
-    pub fn replay(mut self) -> io::Result<Replay> {
+    pub(crate) fn replay(mut self) -> io::Result<Replay> {
         self.runs.sort_unstable();
         // Keys keep their order, so that the file is read almost in sequence.
         for of_key in self.runs.chunk_by_mut(|one, next| one.group == next.group) {
@@ -92,7 +92,7 @@ impl Spool {
 
 impl Replay {
     /// The next line, whose record is not decoded.
-    pub fn next(&mut self) -> io::Result<Option<Entry>> {
+    pub(crate) fn next(&mut self) -> io::Result<Option<Entry>> {
         if self.position == self.end {
             let Some(run) = self.runs.next() else { return Ok(None) };
             self.file

@@ -1,5 +1,5 @@
 //! Flags and value parsers that several commands share.
 
-pub mod consent;
-pub mod strictness;
-pub mod values;
+pub(crate) mod consent;
+pub(crate) mod strictness;
+pub(crate) mod values;

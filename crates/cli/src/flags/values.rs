@@ -10,50 +10,50 @@ use torc_host::config::ByteSize;
 use torc_host::config::duration::Unit;
 
 /// What `--consistency` can be.
-pub const CONSISTENCIES: [&str; 3] = ["eventual", "quorum", "strong"];
+pub(crate) const CONSISTENCIES: [&str; 3] = ["eventual", "quorum", "strong"];
 
 /// Reads `--r` or `--w`.
-pub fn quorum(text: &str) -> Result<String, String> {
+pub(crate) fn quorum(text: &str) -> Result<String, String> {
     let size = QuorumSize::parse(text).map(|_| text.to_owned());
     size.ok_or_else(|| format!("it can be {}", Parameter::R.shape()))
 }
 
 /// Reads a time to live, and returns its seconds.
-pub fn ttl(text: &str) -> Result<u64, String> {
+pub(crate) fn ttl(text: &str) -> Result<u64, String> {
     let seconds = Some(Unit::Seconds.count(text)?).filter(|seconds| (1..=TTL_SECONDS_MAX).contains(seconds));
     seconds.ok_or_else(|| format!("it can be {}", Parameter::Ttl.shape()))
 }
 
 /// Reads a duration. A bare number is in seconds.
-pub fn duration(text: &str) -> Result<Duration, String> {
+pub(crate) fn duration(text: &str) -> Result<Duration, String> {
     Unit::Seconds.parse(text)
 }
 
 /// Reads a request's timeout, and returns its milliseconds.
-pub fn timeout_ms(text: &str) -> Result<u32, String> {
+pub(crate) fn timeout_ms(text: &str) -> Result<u32, String> {
     let ms = u32::try_from(Unit::Milliseconds.count(text)?).ok();
     ms.filter(|ms| (1..=TIMEOUT_MS_MAX).contains(ms))
         .ok_or_else(|| format!("it can be 1 to {TIMEOUT_MS_MAX} milliseconds"))
 }
 
 /// Reads a size, and returns its bytes.
-pub fn bytes<T: TryFrom<u64>>(text: &str) -> Result<T, String> {
+pub(crate) fn bytes<T: TryFrom<u64>>(text: &str) -> Result<T, String> {
     T::try_from(ByteSize::parse(text)?.0).map_err(|_| "that is far too large".into())
 }
 
 /// Reads bytes a second, also with the `/s` that they are printed with.
-pub fn rate(text: &str) -> Result<ByteSize, String> {
+pub(crate) fn rate(text: &str) -> Result<ByteSize, String> {
     ByteSize::parse(text.strip_suffix("/s").unwrap_or(text))
 }
 
 /// Reads `NAME=NUMBER`.
-pub fn pair(text: &str) -> Result<(String, u32), String> {
+pub(crate) fn pair(text: &str) -> Result<(String, u32), String> {
     let parts = text.rsplit_once('=');
     let pair = parts.and_then(|(name, number)| Some((name.to_owned(), number.parse().ok()?)));
     pair.ok_or_else(|| "write a name, `=` and a number".into())
 }
 
-pub fn placement(text: &str) -> Result<PlacementView, String> {
+pub(crate) fn placement(text: &str) -> Result<PlacementView, String> {
     if text == "spread" {
         return Ok(PlacementView::Named(text.into()));
     }

@@ -10,7 +10,7 @@ pub(super) const MAGIC: [u8; 2] = [0x1f, 0x8b];
 
 /// The content of `source`: all its members, one after the other, or itself if it is not compressed. A stream that is
 /// cut short fails with [`ErrorKind::UnexpectedEof`], and a damaged one with [`ErrorKind::InvalidData`].
-pub fn unpacked<'a>(mut source: impl Read + 'a) -> Box<dyn Read + 'a> {
+pub(crate) fn unpacked<'a>(mut source: impl Read + 'a) -> Box<dyn Read + 'a> {
     let mut start = Vec::new();
     // An error comes again when the content is read, and is reported there.
     let read = source.by_ref().take(MAGIC.len() as u64).read_to_end(&mut start);
@@ -26,7 +26,7 @@ pub fn unpacked<'a>(mut source: impl Read + 'a) -> Box<dyn Read + 'a> {
 }
 
 /// Returns `path`, or `path` with `.gz` appended if only that file exists.
-pub fn found(path: PathBuf) -> PathBuf {
+pub(crate) fn found(path: PathBuf) -> PathBuf {
     let packed = path.with_added_extension("gz");
     if !path.exists() && packed.exists() {
         packed
@@ -36,12 +36,12 @@ pub fn found(path: PathBuf) -> PathBuf {
 }
 
 /// True if the name ends in `.gz`.
-pub fn has_ending(path: &Path) -> bool {
+pub(crate) fn has_ending(path: &Path) -> bool {
     path.extension().is_some_and(|ending| ending.eq_ignore_ascii_case("gz"))
 }
 
 /// The path as it was before `gzip`.
-pub fn without_ending(path: &Path) -> PathBuf {
+pub(crate) fn without_ending(path: &Path) -> PathBuf {
     match has_ending(path) {
         true => path.with_extension(""),
         false => path.to_owned(),

@@ -4,7 +4,7 @@
 use std::io::{self, Read};
 
 /// What a JSON text may hold.
-pub struct Bounds {
+pub(crate) struct Bounds {
     pub bytes: usize,
     /// Members of objects and elements of arrays. An empty object or array counts as having one.
     pub values: usize,
@@ -15,7 +15,7 @@ pub struct Bounds {
 
 impl Bounds {
     /// Reads a whole text that is within these bounds.
-    pub fn read(&self, source: impl Read) -> io::Result<String> {
+    pub(crate) fn read(&self, source: impl Read) -> io::Result<String> {
         let mut text = Vec::new();
         source.take(self.bytes as u64 + 1).read_to_end(&mut text)?;
         self.check(&text).map_err(io::Error::other)?;
@@ -23,7 +23,7 @@ impl Bounds {
     }
 
     /// The error names the bound that the text exceeds. Whether it is JSON is left to the parser.
-    pub fn check(&self, mut text: &[u8]) -> Result<(), String> {
+    pub(crate) fn check(&self, mut text: &[u8]) -> Result<(), String> {
         if text.len() > self.bytes {
             return Err(format!("it is longer than {} bytes", self.bytes));
         }

@@ -1,10 +1,10 @@
 //! The input of `put`, `import` and `load`: opening a file or standard input, unpacking, decoding and sorting it.
 
-pub mod gzip;
-pub mod json;
-pub mod rereadable;
-pub mod slot_order;
-pub mod text;
+pub(crate) mod gzip;
+pub(crate) mod json;
+pub(crate) mod rereadable;
+pub(crate) mod slot_order;
+pub(crate) mod text;
 
 use std::fs::File;
 use std::io::{self, IsTerminal};
@@ -15,7 +15,7 @@ use crate::failure::Failure;
 use crate::terminal::note;
 
 /// Opens a file, and returns it with its name for messages. No path, or `-`, is standard input.
-pub fn open(path: Option<&Path>) -> Result<(String, File), Failure> {
+pub(crate) fn open(path: Option<&Path>) -> Result<(String, File), Failure> {
     let (name, file) = match path.filter(|path| *path != Path::new("-")) {
         Some(path) => (path.display().to_string(), File::open(path)),
         None => (
@@ -31,6 +31,6 @@ pub fn open(path: Option<&Path>) -> Result<(String, File), Failure> {
 }
 
 /// The failure for a file that can't be read.
-pub fn unreadable(what: &str, error: &io::Error) -> Failure {
+pub(crate) fn unreadable(what: &str, error: &io::Error) -> Failure {
     Failure::local("unreadable", format!("cannot read {what}: {error}"))
 }

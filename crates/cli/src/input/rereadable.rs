@@ -11,7 +11,7 @@ use super::{gzip, unreadable};
 use crate::failure::Failure;
 use crate::input;
 
-pub struct Rereadable {
+pub(crate) struct Rereadable {
     /// What errors call it.
     pub name: String,
     /// The input itself, or the copy of as much as has come through the pipe.
@@ -26,7 +26,7 @@ pub struct Rereadable {
 
 impl Rereadable {
     /// No path, or `-`, is standard input.
-    pub fn open(path: Option<&Path>) -> Result<Self, Failure> {
+    pub(crate) fn open(path: Option<&Path>) -> Result<Self, Failure> {
         let (name, mut source) = input::open(path)?;
         let failed = |error| unreadable(&name, &error);
         let about = source.metadata().map_err(failed)?;
@@ -49,7 +49,7 @@ impl Rereadable {
     }
 
     /// The content from its start, unpacked if it is in gzip.
-    pub fn content(&self) -> Box<dyn Read + '_> {
+    pub(crate) fn content(&self) -> Box<dyn Read + '_> {
         let pass = Pass {
             input: self,
             offset: self.start,
@@ -58,7 +58,7 @@ impl Rereadable {
     }
 
     /// The content as a file, for reads in any order. It is a temporary copy unless the input is such a file.
-    pub fn plain_file(&self) -> Result<File, Failure> {
+    pub(crate) fn plain_file(&self) -> Result<File, Failure> {
         let failed = |error| self.explain(unreadable(&self.name, &error));
         let mut first = Vec::new();
         let offset = self.start;
@@ -80,7 +80,7 @@ impl Rereadable {
     }
 
     /// A failure to read the content, or its real cause if that is the temporary file.
-    pub fn explain(&self, failure: Failure) -> Failure {
+    pub(crate) fn explain(&self, failure: Failure) -> Failure {
         (self.unwritable.get()).map_or(failure, |why| no_space(io::Error::other(why.clone())))
     }
 }
@@ -116,7 +116,7 @@ impl Read for Pass<'_> {
 }
 
 /// The failure for a temporary file that can't be written.
-pub fn no_space(error: io::Error) -> Failure {
+pub(crate) fn no_space(error: io::Error) -> Failure {
     let folder = std::env::temp_dir();
     let text = format!(
         "cannot write a temporary file in {}: {error}; TMPDIR names another directory",

@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 const RECORDS_MAX: usize = 1 << 16;
 const BYTES_MAX: usize = 32 << 20;
 
-pub struct SlotOrder<T> {
+pub(crate) struct SlotOrder<T> {
     /// The waiting records with their sizes in bytes, by slot and order of arrival.
     window: BTreeMap<(u16, u64), (T, usize)>,
     records_max: usize,
@@ -25,7 +25,7 @@ pub struct SlotOrder<T> {
 
 impl<T> SlotOrder<T> {
     /// Where the order does not matter, records pass as they come.
-    pub fn new(order_matters: bool) -> Self {
+    pub(crate) fn new(order_matters: bool) -> Self {
         Self {
             window: BTreeMap::new(),
             records_max: if order_matters { RECORDS_MAX } else { 0 },
@@ -36,20 +36,20 @@ impl<T> SlotOrder<T> {
     }
 
     /// Adds a record of this size. The caller then calls [`Self::overflow`] until that returns `None`.
-    pub fn push(&mut self, slot: u16, bytes: usize, record: T) {
+    pub(crate) fn push(&mut self, slot: u16, bytes: usize, record: T) {
         self.window.insert((slot, self.arrivals), (record, bytes));
         self.arrivals += 1;
         self.bytes += bytes;
     }
 
     /// The next record, if the window holds too much.
-    pub fn overflow(&mut self) -> Option<T> {
+    pub(crate) fn overflow(&mut self) -> Option<T> {
         let is_full = self.window.len() > self.records_max || self.bytes > BYTES_MAX;
         if is_full { self.pop() } else { None }
     }
 
     /// The next record, for the end of the stream.
-    pub fn pop(&mut self) -> Option<T> {
+    pub(crate) fn pop(&mut self) -> Option<T> {
         let next = self.window.range((self.slot, 0)..).next();
         let (&place, _) = next.or_else(|| self.window.first_key_value())?;
         let (record, bytes) = self.window.remove(&place)?;

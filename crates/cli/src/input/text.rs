@@ -9,7 +9,7 @@ use encoding_rs::{Decoder, DecoderResult, Encoding, UTF_8, UTF_16BE, UTF_16LE};
 const CHUNK_BYTES: u64 = 64 << 10;
 
 /// How many bytes of a file's start `other_form` needs: the length of a tar header.
-pub const MAGIC_BYTES: u64 = 512;
+pub(crate) const MAGIC_BYTES: u64 = 512;
 
 /// The magic bytes of files that are not text, or not in a form that can be read here.
 const OTHER_FORMS: [(&[u8], &str); 13] = [
@@ -47,7 +47,7 @@ const OTHER_FORMS: [(&[u8], &str); 13] = [
 ];
 
 /// What a file with this start is and what to do with it, if it is known to be no text.
-pub fn other_form(start: &[u8]) -> Option<&'static str> {
+pub(crate) fn other_form(start: &[u8]) -> Option<&'static str> {
     let has = |offset: usize, magic: &[u8]| start.get(offset..).is_some_and(|rest| rest.starts_with(magic));
     // The fourth byte is the level of compression.
     if has(0, b"BZh") && has(4, b"1AY&SY") {
@@ -62,7 +62,7 @@ pub fn other_form(start: &[u8]) -> Option<&'static str> {
 
 /// The text of `R`. What is no text fails with [`io::ErrorKind::InvalidData`]. Any error comes after the text before
 /// it, and again at each later read.
-pub struct Text<R> {
+pub(crate) struct Text<R> {
     source: R,
     named: Option<&'static Encoding>,
     /// Chosen by the first chunk.
@@ -75,7 +75,7 @@ pub struct Text<R> {
 
 impl<R: Read> Text<R> {
     /// Decodes `source`. A byte order mark overrides the encoding `named`.
-    pub fn new(source: R, named: Option<&'static Encoding>) -> Self {
+    pub(crate) fn new(source: R, named: Option<&'static Encoding>) -> Self {
         Self {
             source,
             named,

@@ -46,7 +46,7 @@ pub struct DeleteArgs {
 }
 
 /// Prints nothing, or in JSON the new context and who answered.
-pub fn run(args: &DeleteArgs, session: &mut Session) -> Result<(), Failure> {
+pub(crate) fn run(args: &DeleteArgs, session: &mut Session) -> Result<(), Failure> {
     let path = record_path(&args.bucket, &args.key);
     let sort = ("sort", args.sort_key.clone());
     let context = match (&args.context, args.blind || args.if_match.is_some()) {

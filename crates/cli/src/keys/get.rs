@@ -64,7 +64,7 @@ impl GetArgs {
 }
 
 /// Prints what the key holds, whatever its type.
-pub fn run(args: &GetArgs, session: &mut Session) -> Result<(), Failure> {
+pub(crate) fn run(args: &GetArgs, session: &mut Session) -> Result<(), Failure> {
     let Err(failure) = print_string(args, session) else {
         return Ok(());
     };

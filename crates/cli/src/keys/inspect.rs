@@ -26,7 +26,7 @@ pub struct InspectArgs {
 }
 
 /// Prints the JSON, indented for people.
-pub fn run(args: &InspectArgs, session: &mut Session) -> Result<(), Failure> {
+pub(crate) fn run(args: &InspectArgs, session: &mut Session) -> Result<(), Failure> {
     let value = match (&args.context, &args.bucket, &args.key) {
         (Some(token), _, _) => {
             let query = percent::query(&[("context", Some(token.clone()))]);

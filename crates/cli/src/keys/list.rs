@@ -51,7 +51,7 @@ pub struct ListArgs {
 }
 
 /// Prints one item a line, with its names as `torc get` takes them; in JSON one object with all items, percent-encoded.
-pub fn run(args: &ListArgs, session: &mut Session) -> Result<(), Failure> {
+pub(crate) fn run(args: &ListArgs, session: &mut Session) -> Result<(), Failure> {
     let bucket = percent::encode(args.bucket.as_bytes());
     let mut left = args.limit.unwrap_or(u64::MAX);
     // `start` is kept percent-encoded, as a page's `next` is.

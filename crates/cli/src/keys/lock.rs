@@ -98,7 +98,7 @@ impl Lock {
     }
 }
 
-pub fn run(command: &LockCommand, session: &mut Session) -> Result<(), Failure> {
+pub(crate) fn run(command: &LockCommand, session: &mut Session) -> Result<(), Failure> {
     let named = |token: &u64| ("token", Some(token.to_string()));
     let done = match command {
         LockCommand::Acquire {

@@ -1,10 +1,10 @@
 //! The commands on keys: `get`, `put`, `delete`, `list`, `watch`, `inspect` and `lock`.
 
 mod collection;
-pub mod delete;
-pub mod get;
-pub mod inspect;
-pub mod list;
-pub mod lock;
-pub mod put;
-pub mod watch;
+pub(crate) mod delete;
+pub(crate) mod get;
+pub(crate) mod inspect;
+pub(crate) mod list;
+pub(crate) mod lock;
+pub(crate) mod put;
+pub(crate) mod watch;

@@ -66,7 +66,7 @@ pub struct PutArgs {
 }
 
 /// Prints nothing, or in JSON the new context and who answered.
-pub fn run(args: PutArgs, session: &mut Session) -> Result<(), Failure> {
+pub(crate) fn run(args: PutArgs, session: &mut Session) -> Result<(), Failure> {
     let body = match args.value.as_deref() {
         Some(value) if value != "-" => Bytes::copy_from_slice(value.as_bytes()),
         _ => {
@@ -128,7 +128,7 @@ fn standard_input() -> Result<Bytes, Failure> {
 }
 
 /// Reads a revision, with or without the quotes of its header.
-pub fn etag(text: &str) -> Result<String, std::num::ParseIntError> {
+pub(crate) fn etag(text: &str) -> Result<String, std::num::ParseIntError> {
     text.trim_matches('"')
         .parse()
         .map(|revision: u64| format!("\"{revision}\""))
@@ -177,7 +177,7 @@ impl Before {
 }
 
 /// In JSON: the context or revision, and who answered.
-pub fn report(session: &Session, answer: &Answer) {
+pub(crate) fn report(session: &Session, answer: &Answer) {
     if session.json {
         let mut line = json!({"context": header(answer, "torc-context"), "answered": header(answer, "torc-answered")});
         if let Some(etag) = header(answer, "etag") {
@@ -188,7 +188,7 @@ pub fn report(session: &Session, answer: &Answer) {
 }
 
 /// A header as text.
-pub fn header(answer: &Answer, name: &str) -> Option<String> {
+pub(crate) fn header(answer: &Answer, name: &str) -> Option<String> {
     answer
         .headers
         .get(name)

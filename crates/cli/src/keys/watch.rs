@@ -47,7 +47,7 @@ struct WatchPosition {
     lost_at: Option<Instant>,
 }
 
-pub fn run(args: &WatchArgs, session: &mut Session) -> Result<(), Failure> {
+pub(crate) fn run(args: &WatchArgs, session: &mut Session) -> Result<(), Failure> {
     let mut progress = WatchPosition {
         last_id: String::new(),
         commits_left: args.limit.unwrap_or(u64::MAX),

@@ -20,7 +20,7 @@ const SPOOL_BYTES: usize = 8 << 20;
 
 /// Which of the rows of one key is loaded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum Choice {
+pub(crate) enum Choice {
     /// The one that comes first in the file
     First,
     /// The one that comes last
@@ -28,14 +28,14 @@ pub enum Choice {
 }
 
 /// The hashes of the rows so far: for each, 16 bytes of its key and 8 of its value and time to live.
-pub struct Duplicates {
+pub(crate) struct Duplicates {
     entries: BufWriter<SpooledTempFile>,
     rows: u64,
 }
 
 /// What was found. Rows count from 0.
 #[derive(Debug, Default)]
-pub struct Found {
+pub(crate) struct Found {
     /// A bit for each row, set if the row is left out.
     left_out: Vec<u64>,
     /// How many rows are left out.
@@ -46,7 +46,7 @@ pub struct Found {
 
 impl Found {
     /// Whether another row of its key is loaded in its place.
-    pub fn is_left_out(&self, row: u64) -> bool {
+    pub(crate) fn is_left_out(&self, row: u64) -> bool {
         self.left_out
             .get(row as usize / 64)
             .is_some_and(|bits| bits >> (row % 64) & 1 == 1)
@@ -54,13 +54,13 @@ impl Found {
 }
 
 impl Duplicates {
-    pub fn new() -> Self {
+    pub(crate) fn new() -> Self {
         let entries = BufWriter::new(tempfile::spooled_tempfile(SPOOL_BYTES));
         Self { entries, rows: 0 }
     }
 
     /// Takes note of the next row.
-    pub fn add(&mut self, row: &Row) -> io::Result<()> {
+    pub(crate) fn add(&mut self, row: &Row) -> io::Result<()> {
         let content = BuildHasherDefault::<DefaultHasher>::new().hash_one((&row.value, row.ttl));
         self.rows += 1;
         self.entries
@@ -69,7 +69,7 @@ impl Duplicates {
     }
 
     /// Compares all rows.
-    pub fn find(self, choice: Choice) -> io::Result<Found> {
+    pub(crate) fn find(self, choice: Choice) -> io::Result<Found> {
         let passes = self.rows.div_ceil(KEYS_MAX);
         self.find_in(passes, choice)
     }

@@ -29,7 +29,7 @@ impl<T: Read + Write> Stream for T {}
 type Connection = BufReader<Box<dyn Stream>>;
 
 /// Writes the rows, and leaves in `rows` those that are not known to be written.
-pub fn write(rows: &mut Vec<Row>, bucket: &Bucket, session: &mut Session) -> Result<(), Failure> {
+pub(crate) fn write(rows: &mut Vec<Row>, bucket: &Bucket, session: &mut Session) -> Result<(), Failure> {
     // This request fails over to a node that answers, whose Redis port is then used.
     session.call(Intent::Read, Method::GET, "/healthz", &[], Bytes::new(), &[200])?;
     let address = redis_port(session).ok_or_else(|| {

@@ -195,7 +195,7 @@ enum Opened<'a> {
 }
 
 /// Runs `torc load` for rows, Redis's files, a running Redis or an etcd, as the arguments say.
-pub fn run(args: &LoadArgs, session: &mut Session) -> Result<(), Failure> {
+pub(crate) fn run(args: &LoadArgs, session: &mut Session) -> Result<(), Failure> {
     let (bucket, path) = args.bucket_and_path();
     if let Some(bucket) = &bucket {
         namesakes::refuse_table(bucket)?;

@@ -15,7 +15,7 @@ use torc_host::tls::{pem, tls_error};
 use crate::failure::Failure;
 
 #[derive(Debug, Args)]
-pub struct TlsArgs {
+pub(crate) struct TlsArgs {
     /// The CAs that vouch for the server of --from, as PEM [default: those of the system]
     #[arg(long, value_name = "FILE", value_parser = home::parser(), requires = "from")]
     from_ca: Option<PathBuf>,
@@ -29,7 +29,7 @@ pub struct TlsArgs {
 
 impl TlsArgs {
     /// `None` for an address without TLS. One with TLS begins with `tls_scheme`.
-    pub fn config(&self, is_tls: bool, tls_scheme: &str) -> Result<Option<Arc<ClientConfig>>, Failure> {
+    pub(crate) fn config(&self, is_tls: bool, tls_scheme: &str) -> Result<Option<Arc<ClientConfig>>, Failure> {
         if is_tls {
             let config = self
                 .read()
@@ -60,7 +60,7 @@ impl TlsArgs {
 }
 
 /// What to do about an error of TLS.
-pub fn advice(error: &io::Error) -> Option<&'static str> {
+pub(crate) fn advice(error: &io::Error) -> Option<&'static str> {
     use AlertDescription::{BadCertificate, CertificateExpired, CertificateRequired, HandshakeFailure, UnknownCA};
     match tls_error(error)? {
         Error::InvalidCertificate(CertificateError::UnknownIssuer | CertificateError::BadSignature) => {

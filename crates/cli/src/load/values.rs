@@ -34,7 +34,7 @@ struct Outcome {
 }
 
 /// Writes the rows, and leaves in `rows` those that are not known to be written.
-pub fn write(rows: &mut Vec<Row>, bucket: &Bucket, session: &mut Session) -> Result<(), Failure> {
+pub(crate) fn write(rows: &mut Vec<Row>, bucket: &Bucket, session: &mut Session) -> Result<(), Failure> {
     // In base64 the largest values would not fit into a batch.
     while let Some(at) = rows.iter().position(|row| content(row).0.len() > BATCH_BYTES) {
         write_one(&rows[at], bucket, session)?;

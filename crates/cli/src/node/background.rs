@@ -75,7 +75,7 @@ fn ceiling(text: &str) -> Result<ByteSize, String> {
 }
 
 /// Changes what the flags name, and prints the settings in force and the backlog.
-pub fn run(args: &AdminArgs, session: &mut Session) -> Result<(), Failure> {
+pub(crate) fn run(args: &AdminArgs, session: &mut Session) -> Result<(), Failure> {
     if args.rate == Some(ByteSize(0)) {
         let message = format!("--rate can't be 0; --pause stops the work, and {NO_CEILING}");
         return Err(Failure::local("bad_request", message));

@@ -1,4 +1,4 @@
 //! The commands about a single node: `torc status` and `torc admin`.
 
-pub mod background;
-pub mod status;
+pub(crate) mod background;
+pub(crate) mod status;

@@ -22,7 +22,7 @@ pub struct StatusArgs {
     verbose: bool,
 }
 
-pub fn run(args: &StatusArgs, session: &mut Session) -> Result<(), Failure> {
+pub(crate) fn run(args: &StatusArgs, session: &mut Session) -> Result<(), Failure> {
     let status = session.json_of("/v1/status")?;
     if session.json {
         print_line(&status.to_string());

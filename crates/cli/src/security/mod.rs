@@ -1,5 +1,5 @@
 //! The commands about credentials: `torc user`, `torc tls` and `torc token`.
 
-pub mod tls;
+pub(crate) mod tls;
 pub mod token;
-pub mod user;
+pub(crate) mod user;

@@ -22,7 +22,7 @@ pub enum TlsCommand {
     },
 }
 
-pub fn run(command: &TlsCommand, session: &mut Session) -> Result<(), Failure> {
+pub(crate) fn run(command: &TlsCommand, session: &mut Session) -> Result<(), Failure> {
     match command {
         TlsCommand::Ca => {
             let bundle = bundle(session)?;
@@ -34,7 +34,7 @@ pub fn run(command: &TlsCommand, session: &mut Session) -> Result<(), Failure> {
 }
 
 /// The cluster's authorities, as PEM.
-pub fn bundle(session: &mut Session) -> Result<String, Failure> {
+pub(crate) fn bundle(session: &mut Session) -> Result<String, Failure> {
     let answer = session.call(Intent::Read, Method::GET, "/v1/tls/ca", &[], Bytes::new(), &[200])?;
     Ok(String::from_utf8_lossy(&answer.body).into_owned())
 }

@@ -12,12 +12,12 @@ use super::{Session, json_in};
 use crate::failure::{Failure, Intent};
 
 /// `Orders` of `ddb.Orders`, and `Orders/by-date` of its index; `None` for other buckets.
-pub fn named_by(bucket: &str) -> Option<&str> {
+pub(crate) fn named_by(bucket: &str) -> Option<&str> {
     bucket.strip_prefix(TABLE_PREFIX).filter(|name| !name.is_empty())
 }
 
 /// Deletes a table, or one of its global indexes.
-pub fn delete(name: &str, session: &mut Session) -> Result<(), Failure> {
+pub(crate) fn delete(name: &str, session: &mut Session) -> Result<(), Failure> {
     let (operation, request) = match name.split_once('/') {
         None => ("DeleteTable", json!({ "TableName": name })),
         Some((table, index)) => (
@@ -28,7 +28,7 @@ pub fn delete(name: &str, session: &mut Session) -> Result<(), Failure> {
     call_once(session, Intent::Change, operation, request.to_string().into()).map(drop)
 }
 
-pub fn refuse_index(name: &str) -> Result<(), Failure> {
+pub(crate) fn refuse_index(name: &str) -> Result<(), Failure> {
     let Some((table, _)) = name.split_once('/') else {
         return Ok(());
     };
@@ -37,7 +37,12 @@ pub fn refuse_index(name: &str) -> Result<(), Failure> {
 }
 
 /// An operation that is sent again after a temporary failure.
-pub fn call(session: &mut Session, intent: Intent, operation: &str, request: impl Display) -> Result<Value, Failure> {
+pub(crate) fn call(
+    session: &mut Session,
+    intent: Intent,
+    operation: &str,
+    request: impl Display,
+) -> Result<Value, Failure> {
     let body = Bytes::from(request.to_string());
     session.with_retries(|session| call_once(session, intent, operation, body.clone()))
 }
@@ -67,19 +72,19 @@ fn in_own_codes(failure: Failure, intent: Intent) -> Failure {
 }
 
 /// The name of one of DynamoDB's errors; empty for others.
-pub fn exception(error: &Value) -> &str {
+pub(crate) fn exception(error: &Value) -> &str {
     text(&error["__type"]).rsplit('#').next().unwrap_or_default()
 }
 
-pub fn message(error: &Value) -> String {
+pub(crate) fn message(error: &Value) -> String {
     let message = error["message"].as_str().or(error["Message"].as_str());
     message.unwrap_or_else(|| exception(error)).to_owned()
 }
 
-pub fn text(value: &Value) -> &str {
+pub(crate) fn text(value: &Value) -> &str {
     value.as_str().unwrap_or_default()
 }
 
-pub fn list(value: &Value) -> &[Value] {
+pub(crate) fn list(value: &Value) -> &[Value] {
     value.as_array().map_or(&[], Vec::as_slice)
 }

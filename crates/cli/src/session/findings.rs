@@ -18,7 +18,7 @@ const CAUSES_SHOWN_MAX: usize = 8;
 
 /// A finding, with the nodes that have it.
 #[derive(Debug, Serialize)]
-pub struct Reported {
+pub(crate) struct Reported {
     #[serde(flatten)]
     pub finding: Finding,
     pub nodes: Vec<String>,
@@ -26,11 +26,11 @@ pub struct Reported {
 
 /// The most severe first, and those of one kind together.
 #[derive(Debug, Default, Serialize)]
-pub struct Findings(pub Vec<Reported>);
+pub(crate) struct Findings(pub Vec<Reported>);
 
 impl Findings {
     /// Asks every member that gossip has alive.
-    pub fn of_cluster(cluster: &ClusterView, members: &Members) -> Self {
+    pub(crate) fn of_cluster(cluster: &ClusterView, members: &Members) -> Self {
         let mut all = Self::default();
         for (node, status) in members.read_each(alive(cluster), "/v1/status") {
             all.add_status(&node, status.as_ref());
@@ -39,7 +39,7 @@ impl Findings {
     }
 
     /// Adds the findings in a node's status, or the finding that the status could not be read.
-    pub fn add_status(&mut self, node: &str, status: Result<&StatusView, &Failure>) {
+    pub(crate) fn add_status(&mut self, node: &str, status: Result<&StatusView, &Failure>) {
         match status {
             Ok(status) => self.extend(Some(node), status.findings.iter().cloned()),
             Err(why) => {
@@ -49,7 +49,7 @@ impl Findings {
         }
     }
 
-    pub fn extend(&mut self, node: Option<&str>, findings: impl IntoIterator<Item = Finding>) {
+    pub(crate) fn extend(&mut self, node: Option<&str>, findings: impl IntoIterator<Item = Finding>) {
         for finding in findings {
             let at = self
                 .0
@@ -65,7 +65,7 @@ impl Findings {
     }
 
     /// Drops what only follows from a member's being down.
-    pub fn without_consequences(mut self) -> Self {
+    pub(crate) fn without_consequences(mut self) -> Self {
         let is_down = |it: &Finding| it.is(&table::MEMBER_DOWN) || it.is(&table::NODE_DOWN);
         let down = self.0.iter().filter(|it| is_down(&it.finding));
         let down = Vec::from_iter(down.filter_map(|it| it.finding.subject.get("peer").cloned()));
@@ -78,7 +78,7 @@ impl Findings {
 
     /// Prints the findings below a command's output. Scripts read that output, so unless it goes to a terminal the
     /// findings go to standard error.
-    pub fn print_below(&self) {
+    pub(crate) fn print_below(&self) {
         let print = if std::io::stdout().is_terminal() {
             print_line
         } else {
@@ -90,19 +90,19 @@ impl Findings {
     }
 
     /// `healthy`, or the severity of the worst finding that is more than a notice.
-    pub fn health(&self) -> &str {
+    pub(crate) fn health(&self) -> &str {
         let worst = self.0.first().map(|it| &it.finding.severity);
         worst
             .filter(|it| **it != Severity::Notice)
             .map_or("healthy", Severity::as_str)
     }
 
-    pub fn is_healthy(&self) -> bool {
+    pub(crate) fn is_healthy(&self) -> bool {
         self.health() == "healthy"
     }
 
     /// What follows the name of a node or a cluster in a heading.
-    pub fn verdict(&self) -> &'static str {
+    pub(crate) fn verdict(&self) -> &'static str {
         if self.is_healthy() {
             "is healthy."
         } else {
@@ -111,7 +111,7 @@ impl Findings {
     }
 
     /// For each kind and remedy: a heading, the causes, the remedy and the page of the manual.
-    pub fn lines(&self, names_nodes: bool) -> Vec<String> {
+    pub(crate) fn lines(&self, names_nodes: bool) -> Vec<String> {
         let mut lines = Vec::new();
         let is_alike =
             |a: &Reported, b: &Reported| (&a.finding.name, &a.finding.remedy) == (&b.finding.name, &b.finding.remedy);
@@ -138,7 +138,7 @@ fn order(finding: &Finding) -> (u8, &str, &str, &str) {
     (finding.severity.rank(), &finding.name, &finding.remedy, &finding.cause)
 }
 
-pub fn some_of(nodes: &[String]) -> String {
+pub(crate) fn some_of(nodes: &[String]) -> String {
     match nodes.split_at_checked(CAUSES_SHOWN_MAX) {
         Some((shown, rest @ [_, ..])) => format!("{} and {} more", shown.join(", "), rest.len()),
         _ => nodes.join(", "),

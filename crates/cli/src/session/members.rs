@@ -12,14 +12,14 @@ use crate::client::{Client, percent};
 use crate::failure::{CallError, Failure, Intent};
 
 /// A way to the members that `/v1/cluster` lists. Threads may share it.
-pub struct Members {
+pub(crate) struct Members {
     relay: Endpoint,
     credentials: Credentials,
 }
 
 impl Members {
     /// Reaches the members through the node that the session has asked last.
-    pub fn of(session: &Session) -> Self {
+    pub(crate) fn of(session: &Session) -> Self {
         Self {
             relay: session.nodes.endpoint().clone(),
             credentials: session.nodes.credentials().clone(),
@@ -27,7 +27,7 @@ impl Members {
     }
 
     /// A member's answer to a GET of a path.
-    pub fn ask(&self, node: &NodeRow, path: &str) -> Result<Value, Failure> {
+    pub(crate) fn ask(&self, node: &NodeRow, path: &str) -> Result<Value, Failure> {
         let answer = self.relayed(node, path).or_else(|why| {
             // There is no direct request if the relay is an admin socket: its keyless access holds only at its own
             // node.
@@ -43,12 +43,12 @@ impl Members {
     }
 
     /// A member's answer to a GET, parsed as one of the API's documents.
-    pub fn read<T: DeserializeOwned>(&self, node: &NodeRow, path: &str) -> Result<T, Failure> {
+    pub(crate) fn read<T: DeserializeOwned>(&self, node: &NodeRow, path: &str) -> Result<T, Failure> {
         typed(&self.ask(node, path)?)
     }
 
     /// Reads a document from several members concurrently, so that their timeouts overlap.
-    pub fn read_each<'a, T: DeserializeOwned + Send>(
+    pub(crate) fn read_each<'a, T: DeserializeOwned + Send>(
         &self,
         nodes: impl Iterator<Item = &'a NodeRow>,
         path: &str,
@@ -79,7 +79,7 @@ impl Members {
 }
 
 /// `HOST:PORT` of a listed member's HTTP port.
-pub fn http_address(node: &NodeRow) -> String {
+pub(crate) fn http_address(node: &NodeRow) -> String {
     join_host(
         node.host.trim_matches(['[', ']']),
         node.base_port.saturating_add(HTTP_PORT),
@@ -87,12 +87,12 @@ pub fn http_address(node: &NodeRow) -> String {
 }
 
 /// The members that were not removed.
-pub fn listed(cluster: &ClusterView) -> impl Iterator<Item = &NodeRow> {
+pub(crate) fn listed(cluster: &ClusterView) -> impl Iterator<Item = &NodeRow> {
     cluster.nodes.iter().filter(|node| node.state != NodeState::Removed)
 }
 
 /// The members that gossip has alive.
-pub fn alive(cluster: &ClusterView) -> impl Iterator<Item = &NodeRow> {
+pub(crate) fn alive(cluster: &ClusterView) -> impl Iterator<Item = &NodeRow> {
     cluster.nodes.iter().filter(|node| node.liveness == NodeLiveness::Alive)
 }
 
@@ -100,7 +100,7 @@ pub fn alive(cluster: &ClusterView) -> impl Iterator<Item = &NodeRow> {
 ///
 /// # Errors
 /// It has none.
-pub fn on_machine<'a>(cluster: &'a ClusterView, machine: &str) -> Result<Vec<&'a NodeRow>, Failure> {
+pub(crate) fn on_machine<'a>(cluster: &'a ClusterView, machine: &str) -> Result<Vec<&'a NodeRow>, Failure> {
     let nodes = Vec::from_iter(listed(cluster).filter(|node| node.machine == machine));
     if nodes.is_empty() {
         let message = format!("no member is on a machine named '{machine}'; `torc cluster status` lists them");

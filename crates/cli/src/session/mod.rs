@@ -1,13 +1,13 @@
 //! A command's session with a cluster: requests with failover and retries, and the API's documents.
 
-pub mod buckets;
-pub mod dynamodb;
-pub mod findings;
-pub mod global_args;
-pub mod members;
-pub mod namesakes;
-pub mod pages;
-pub mod workers;
+pub(crate) mod buckets;
+pub(crate) mod dynamodb;
+pub(crate) mod findings;
+pub(crate) mod global_args;
+pub(crate) mod members;
+pub(crate) mod namesakes;
+pub(crate) mod pages;
+pub(crate) mod workers;
 
 use std::time::{Duration, Instant};
 
@@ -187,13 +187,13 @@ impl Session {
     }
 }
 
-pub fn json_in(answer: &Answer, target: &str) -> Result<Value, Failure> {
+pub(crate) fn json_in(answer: &Answer, target: &str) -> Result<Value, Failure> {
     let parsed = serde_json::from_slice(&answer.body);
     parsed.map_err(|error| Failure::local("bad_answer", format!("{target} answered no JSON: {error}")))
 }
 
 /// An answer as one of the API's documents.
-pub fn typed<T: DeserializeOwned>(answer: &Value) -> Result<T, Failure> {
+pub(crate) fn typed<T: DeserializeOwned>(answer: &Value) -> Result<T, Failure> {
     // The parser's error is not shown: it would quote a value, which may be a secret key.
     let unreadable = |_| {
         Failure::local(

@@ -6,7 +6,7 @@ use super::{Session, buckets, dynamodb};
 use crate::failure::Failure;
 
 /// Rewords a `no_such_bucket` failure if the name does exist with, or without, the prefix `ddb.` of DynamoDB tables.
-pub fn explain(failure: Failure, name: Option<&str>, session: &mut Session) -> Failure {
+pub(crate) fn explain(failure: Failure, name: Option<&str>, session: &mut Session) -> Failure {
     if failure.error["error"] != "no_such_bucket" {
         return failure;
     }
@@ -28,7 +28,7 @@ pub fn explain(failure: Failure, name: Option<&str>, session: &mut Session) -> F
 }
 
 /// Fails if this is the name of a table or an index. For commands that would learn it only after much work.
-pub fn refuse_table(name: &str) -> Result<(), Failure> {
+pub(crate) fn refuse_table(name: &str) -> Result<(), Failure> {
     if dynamodb::named_by(name).is_none() {
         return Ok(());
     }

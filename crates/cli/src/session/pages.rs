@@ -16,7 +16,7 @@ struct Page<T> {
 }
 
 /// Gives the items of each page to `take`. `path` must have a query.
-pub fn each_page<T: DeserializeOwned>(
+pub(crate) fn each_page<T: DeserializeOwned>(
     path: &str,
     session: &mut Session,
     mut take: impl FnMut(Vec<T>, &mut Session) -> Result<(), Failure>,

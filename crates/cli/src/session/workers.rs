@@ -18,7 +18,7 @@ struct Weighed<T> {
 }
 
 /// Its threads end with the program, or when nobody waits for their results.
-pub struct WorkerPool<J, R> {
+pub(crate) struct WorkerPool<J, R> {
     jobs: Sender<Weighed<J>>,
     results: Receiver<Result<Weighed<R>, Failure>>,
     sender: SyncSender<Result<Weighed<R>, Failure>>,
@@ -31,7 +31,7 @@ pub struct WorkerPool<J, R> {
 impl<J: Send + 'static, R: Send + 'static> WorkerPool<J, R> {
     /// Starts the default number of workers, each with its own connection to the nodes of `session`. `work` does one
     /// job.
-    pub fn start<W>(session: &Session, work: W) -> Result<Self, Failure>
+    pub(crate) fn start<W>(session: &Session, work: W) -> Result<Self, Failure>
     where
         W: Fn(&mut Session, J) -> Result<R, Failure> + Send + Sync + 'static,
     {
@@ -39,7 +39,7 @@ impl<J: Send + 'static, R: Send + 'static> WorkerPool<J, R> {
     }
 
     /// Starts this many workers.
-    pub fn with_workers<W>(workers: usize, session: &Session, work: W) -> Result<Self, Failure>
+    pub(crate) fn with_workers<W>(workers: usize, session: &Session, work: W) -> Result<Self, Failure>
     where
         W: Fn(&mut Session, J) -> Result<R, Failure> + Send + Sync + 'static,
     {
@@ -77,7 +77,7 @@ impl<J: Send + 'static, R: Send + 'static> WorkerPool<J, R> {
     }
 
     /// Submits a small job. If too many are in flight, first waits for an earlier one's result.
-    pub fn ask(&mut self, job: J) -> Result<Option<R>, Failure> {
+    pub(crate) fn ask(&mut self, job: J) -> Result<Option<R>, Failure> {
         let result = if self.under_way == self.jobs_max {
             self.take()?
         } else {
@@ -88,7 +88,7 @@ impl<J: Send + 'static, R: Send + 'static> WorkerPool<J, R> {
     }
 
     /// Submits a job that holds this many bytes. Returns the results of the earlier jobs that it had to wait for.
-    pub fn ask_sized(&mut self, job: J, bytes: usize) -> Result<Vec<R>, Failure> {
+    pub(crate) fn ask_sized(&mut self, job: J, bytes: usize) -> Result<Vec<R>, Failure> {
         let mut results = Vec::new();
         while (self.under_way == self.jobs_max || self.bytes_under_way + bytes > BYTES_MAX)
             && let Some(result) = self.take()?
@@ -107,7 +107,7 @@ impl<J: Send + 'static, R: Send + 'static> WorkerPool<J, R> {
     }
 
     /// The next result, or the first failure; `None` once there is nothing to wait for.
-    pub fn take(&mut self) -> Result<Option<R>, Failure> {
+    pub(crate) fn take(&mut self) -> Result<Option<R>, Failure> {
         if self.under_way == 0 {
             return Ok(None);
         }
@@ -118,7 +118,7 @@ impl<J: Send + 'static, R: Send + 'static> WorkerPool<J, R> {
     }
 
     /// Waits for all that is under way.
-    pub fn take_all(&mut self, mut each: impl FnMut(R) -> Result<(), Failure>) -> Result<(), Failure> {
+    pub(crate) fn take_all(&mut self, mut each: impl FnMut(R) -> Result<(), Failure>) -> Result<(), Failure> {
         while let Some(result) = self.take()? {
             each(result)?;
         }
@@ -127,13 +127,13 @@ impl<J: Send + 'static, R: Send + 'static> WorkerPool<J, R> {
 
     /// Waits for the jobs under way, and drops their results. Fails if one has failed, or if a signal has come (see
     /// `fail_on_signals`), even while no job was under way.
-    pub fn discard(&mut self) -> Result<(), Failure> {
+    pub(crate) fn discard(&mut self) -> Result<(), Failure> {
         self.take_all(|_| Ok(()))?;
         self.results.try_recv().map_or(Ok(()), |result| result.map(drop))
     }
 
     /// From now on a signal that asks this program to end is a failure, so that it can clean up.
-    pub fn fail_on_signals(&self) -> std::io::Result<()> {
+    pub(crate) fn fail_on_signals(&self) -> std::io::Result<()> {
         use tokio::signal::unix::{SignalKind, signal};
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let (mut interrupt, mut terminate) = {

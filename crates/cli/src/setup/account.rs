@@ -11,7 +11,7 @@ use anyhow::{Context, ensure};
 use super::layout::{STATE, make_folders};
 use super::service::{output, run};
 
-pub const NAME: &str = "torc";
+pub(crate) const NAME: &str = "torc";
 
 /// Stands for the account before that is made: neither owns a file.
 const NOBODY: Account = Account {
@@ -20,7 +20,7 @@ const NOBODY: Account = Account {
 };
 
 #[derive(Clone, Copy, Debug)]
-pub struct Account {
+pub(crate) struct Account {
     uid: u32,
     /// The id of the group `torc`, in which the unit runs the node.
     gid: u32,
@@ -31,7 +31,7 @@ impl Account {
     ///
     /// # Errors
     /// The system can't be asked.
-    pub fn find() -> anyhow::Result<Option<Self>> {
+    pub(crate) fn find() -> anyhow::Result<Option<Self>> {
         Ok(id("passwd")?.zip(id("group")?).map(|(uid, gid)| Self { uid, gid }))
     }
 
@@ -39,7 +39,7 @@ impl Account {
     ///
     /// # Errors
     /// What the system's tools say.
-    pub fn make(made: &mut Vec<String>) -> anyhow::Result<Self> {
+    pub(crate) fn make(made: &mut Vec<String>) -> anyhow::Result<Self> {
         if id("group")?.is_none() {
             run("groupadd", &["--system", NAME])?;
             made.push(format!("the group {NAME}"));
@@ -67,7 +67,7 @@ impl Account {
     ///
     /// # Errors
     /// The file can't be examined, or its owner can't be changed.
-    pub fn let_read(self, path: &Path) -> anyhow::Result<()> {
+    pub(crate) fn let_read(self, path: &Path) -> anyhow::Result<()> {
         let file = fs::metadata(path).with_context(|| format!("cannot read {}", path.display()))?;
         let is_readable = file.uid() == self.uid || (file.gid() == self.gid && file.mode() & 0o040 != 0);
         if is_readable { Ok(()) } else { self.own(path) }
@@ -77,20 +77,20 @@ impl Account {
     ///
     /// # Errors
     /// The file's group can't be changed.
-    pub fn share(self, path: &Path) -> anyhow::Result<()> {
+    pub(crate) fn share(self, path: &Path) -> anyhow::Result<()> {
         chown(path, None, Some(self.gid)).with_context(|| format!("cannot give {} to the group {NAME}", path.display()))
     }
 
     /// # Errors
     /// The file's owner can't be changed.
-    pub fn own(self, path: &Path) -> anyhow::Result<()> {
+    pub(crate) fn own(self, path: &Path) -> anyhow::Result<()> {
         chown(path, Some(self.uid), Some(self.gid)).with_context(|| format!("cannot give {} to {NAME}", path.display()))
     }
 }
 
 /// True if the account may not enter this folder, or read this file. A process of the account tries it with each of its
 /// groups, so access control lists count. Where no such process can be started, nothing is barred.
-pub fn is_barred(path: &Path, account: Option<Account>) -> bool {
+pub(crate) fn is_barred(path: &Path, account: Option<Account>) -> bool {
     let Account { uid, gid } = account.unwrap_or(NOBODY);
     let listed = output("id", &["-G", NAME])
         .map(|listed| listed.stdout)
@@ -115,7 +115,7 @@ fn id(database: &str) -> anyhow::Result<Option<u32>> {
 ///
 /// # Errors
 /// The directory holds such files, or the path is no directory.
-pub fn check_directory(dir: &Path, account: Option<Account>) -> anyhow::Result<()> {
+pub(crate) fn check_directory(dir: &Path, account: Option<Account>) -> anyhow::Result<()> {
     let Ok(found) = fs::metadata(dir) else { return Ok(()) };
     let shown = dir.display();
     ensure!(
@@ -130,7 +130,7 @@ pub fn check_directory(dir: &Path, account: Option<Account>) -> anyhow::Result<(
 ///
 /// # Errors
 /// It can't be listed.
-pub fn has_files(dir: &Path) -> anyhow::Result<bool> {
+pub(crate) fn has_files(dir: &Path) -> anyhow::Result<bool> {
     if !dir.exists() {
         return Ok(false);
     }
@@ -143,7 +143,7 @@ pub fn has_files(dir: &Path) -> anyhow::Result<bool> {
 ///
 /// # Errors
 /// The directory can't be created, or given to the account.
-pub fn make_directory(dir: &Path, account: Option<Account>, made: &mut Vec<String>) -> anyhow::Result<()> {
+pub(crate) fn make_directory(dir: &Path, account: Option<Account>, made: &mut Vec<String>) -> anyhow::Result<()> {
     if !dir.is_dir() {
         let folders = make_folders(dir.parent().unwrap_or(dir));
         let created = folders.and_then(|()| DirBuilder::new().mode(0o700).create(dir));

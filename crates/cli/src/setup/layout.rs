@@ -8,15 +8,15 @@ use std::path::{Component, Path, PathBuf};
 
 use anyhow::{Context, ensure};
 
-pub const CONFIG: &str = "/etc/torc/torc.toml";
-pub const TOKEN: &str = "/etc/torc/token";
-pub const PASSWORD: &str = "/etc/torc/password";
-pub const ETCD_CLIENT_CA: &str = "/etc/torc/etcd-client-ca.pem";
+pub(crate) const CONFIG: &str = "/etc/torc/torc.toml";
+pub(crate) const TOKEN: &str = "/etc/torc/token";
+pub(crate) const PASSWORD: &str = "/etc/torc/password";
+pub(crate) const ETCD_CLIENT_CA: &str = "/etc/torc/etcd-client-ca.pem";
 /// The unit's `StateDirectory`.
-pub const STATE: &str = "/var/lib/torc";
+pub(crate) const STATE: &str = "/var/lib/torc";
 
 #[derive(Clone, Debug)]
-pub struct Layout {
+pub(crate) struct Layout {
     /// `None`: this machine.
     root: Option<PathBuf>,
     /// The node's number on its machine, from 1.
@@ -26,7 +26,7 @@ pub struct Layout {
 impl Layout {
     /// # Errors
     /// Without `root`: this machine does not run Linux, or the process is not root.
-    pub fn new(root: Option<&Path>) -> anyhow::Result<Self> {
+    pub(crate) fn new(root: Option<&Path>) -> anyhow::Result<Self> {
         if root.is_none() {
             ensure!(
                 cfg!(target_os = "linux"),
@@ -41,20 +41,20 @@ impl Layout {
         Ok(Self { root, number: 1 })
     }
 
-    pub fn of_node(&self, number: u16) -> Self {
+    pub(crate) fn of_node(&self, number: u16) -> Self {
         Self { number, ..self.clone() }
     }
 
-    pub fn number(&self) -> u16 {
+    pub(crate) fn number(&self) -> u16 {
         self.number
     }
 
-    pub fn is_first(&self) -> bool {
+    pub(crate) fn is_first(&self) -> bool {
         self.number == 1
     }
 
     /// The suffix of this node's name and paths: empty for the first node, `-2` for the second, and so on.
-    pub fn suffix(&self) -> String {
+    pub(crate) fn suffix(&self) -> String {
         if self.is_first() {
             String::new()
         } else {
@@ -63,7 +63,7 @@ impl Layout {
     }
 
     /// The name that `systemctl` takes.
-    pub fn service(&self) -> String {
+    pub(crate) fn service(&self) -> String {
         if self.is_first() {
             "torc".into()
         } else {
@@ -71,17 +71,17 @@ impl Layout {
         }
     }
 
-    pub fn is_of_this_machine(&self) -> bool {
+    pub(crate) fn is_of_this_machine(&self) -> bool {
         self.root.is_none()
     }
 
     /// Whether systemd runs, by the test of sd_booted(3).
-    pub fn has_systemd(&self) -> bool {
+    pub(crate) fn has_systemd(&self) -> bool {
         self.is_of_this_machine() && Path::new("/run/systemd/system").is_dir()
     }
 
     /// Maps an absolute path below the directory of `--root`, if that is given.
-    pub fn path(&self, path: impl AsRef<Path>) -> PathBuf {
+    pub(crate) fn path(&self, path: impl AsRef<Path>) -> PathBuf {
         let path = path.as_ref();
         match &self.root {
             Some(root) => root.join(path.strip_prefix("/").unwrap_or(path)),
@@ -90,24 +90,24 @@ impl Layout {
     }
 
     /// Like [`Self::path`], for a path that may be below the root already.
-    pub fn path_once(&self, path: &Path) -> PathBuf {
+    pub(crate) fn path_once(&self, path: &Path) -> PathBuf {
         match &self.root {
             Some(root) if path.starts_with(root) => path.to_owned(),
             _ => self.path(path),
         }
     }
 
-    pub fn config(&self) -> PathBuf {
+    pub(crate) fn config(&self) -> PathBuf {
         self.path(CONFIG).with_file_name(format!("torc{}.toml", self.suffix()))
     }
 
-    pub fn state(&self) -> PathBuf {
+    pub(crate) fn state(&self) -> PathBuf {
         self.path(format!("{STATE}{}", self.suffix()))
     }
 }
 
 /// An absolute path without links and `..`. Its end need not exist.
-pub fn resolved(path: &Path) -> PathBuf {
+pub(crate) fn resolved(path: &Path) -> PathBuf {
     let mut resolved = PathBuf::new();
     for component in path.components() {
         if component == Component::ParentDir {
@@ -121,7 +121,7 @@ pub fn resolved(path: &Path) -> PathBuf {
 }
 
 /// Resolves a path if it has `..` in it, since systemd ignores such paths.
-pub fn without_parents(path: PathBuf) -> PathBuf {
+pub(crate) fn without_parents(path: PathBuf) -> PathBuf {
     match path.components().any(|component| component == Component::ParentDir) {
         true => resolved(&path),
         false => path,
@@ -132,7 +132,7 @@ pub fn without_parents(path: PathBuf) -> PathBuf {
 ///
 /// # Errors
 /// The file exists or can't be written. The error names the path.
-pub fn create(path: &Path, content: &[u8], mode: u32, made: &mut Vec<String>) -> anyhow::Result<()> {
+pub(crate) fn create(path: &Path, content: &[u8], mode: u32, made: &mut Vec<String>) -> anyhow::Result<()> {
     let write = || {
         let folder = path.parent().unwrap_or(path);
         make_folders(folder)?;
@@ -152,7 +152,7 @@ pub fn create(path: &Path, content: &[u8], mode: u32, made: &mut Vec<String>) ->
 ///
 /// # Errors
 /// The file can't be replaced. The error names the path.
-pub fn replace(path: &Path, content: &[u8], changed: &mut Vec<String>) -> anyhow::Result<()> {
+pub(crate) fn replace(path: &Path, content: &[u8], changed: &mut Vec<String>) -> anyhow::Result<()> {
     let write = || {
         let path = fs::canonicalize(path)?;
         let folder = path.parent().unwrap_or(&path);
@@ -174,7 +174,7 @@ pub fn replace(path: &Path, content: &[u8], changed: &mut Vec<String>) -> anyhow
 ///
 /// # Errors
 /// A folder can't be created.
-pub fn make_folders(path: &Path) -> std::io::Result<()> {
+pub(crate) fn make_folders(path: &Path) -> std::io::Result<()> {
     let missing = Vec::from_iter(path.ancestors().take_while(|folder| !folder.exists()));
     for folder in missing.into_iter().rev() {
         fs::create_dir(folder)?;

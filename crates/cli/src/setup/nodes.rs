@@ -16,7 +16,7 @@ use super::layout::Layout;
 use super::settings::{ConfigFile, HEADING, Settings, text};
 
 /// The most nodes on one machine. At two or three cores a node, that is more than the largest machines have use for.
-pub const NODES_MAX: u16 = 128;
+pub(crate) const NODES_MAX: u16 = 128;
 /// A node uses the five ports above its base port.
 const PORTS_APART: u16 = 10;
 /// The smallest `memory_max`, and what the process takes on top.
@@ -27,7 +27,11 @@ const NODE_BYTES_MIN: u64 = 256 << 20;
 ///
 /// # Errors
 /// The machine has more nodes already, or is too small, or a node's settings would not work.
-pub fn further(first: &mut Settings, wanted: Option<u16>, layout: &Layout) -> anyhow::Result<Vec<(Layout, Settings)>> {
+pub(crate) fn further(
+    first: &mut Settings,
+    wanted: Option<u16>,
+    layout: &Layout,
+) -> anyhow::Result<Vec<(Layout, Settings)>> {
     let layouts = (2..=NODES_MAX).map(|number| layout.of_node(number));
     let (held, free): (Vec<_>, Vec<_>) = layouts.partition(|layout| layout.config().exists());
     let present = held.len() + 1;

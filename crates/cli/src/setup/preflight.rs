@@ -21,7 +21,7 @@ const UNPRIVILEGED_PORT_MIN: u16 = 1_024;
 ///
 /// # Errors
 /// The node could not use one of its files or folders.
-pub fn check(
+pub(crate) fn check(
     config: &Config,
     secrets: &SecretFiles,
     layout: &Layout,
@@ -51,7 +51,7 @@ pub fn check(
 
 /// # Errors
 /// Two nodes of the machine would listen at one address.
-pub fn check_neighbours<'a>(nodes: impl Iterator<Item = &'a Config>) -> anyhow::Result<()> {
+pub(crate) fn check_neighbours<'a>(nodes: impl Iterator<Item = &'a Config>) -> anyhow::Result<()> {
     let mut owners = BTreeMap::new();
     for config in nodes {
         let name = &config.name;

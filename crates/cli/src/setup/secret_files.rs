@@ -21,7 +21,7 @@ use crate::terminal::print_line;
 const LINE_BYTES_MAX: u64 = 4_096;
 
 #[derive(Debug, Default)]
-pub struct SecretFiles {
+pub(crate) struct SecretFiles {
     /// The files of secrets, each with its content if it has yet to be created.
     files: Vec<(PathBuf, Option<Secret>)>,
     /// The first token of the file, from which the node's certificate is issued.
@@ -36,7 +36,7 @@ impl SecretFiles {
     ///
     /// # Errors
     /// A secret is missing or invalid, or differs from the one that is there.
-    pub fn plan(settings: &Settings, is_new_token: bool, layout: &Layout) -> anyhow::Result<Self> {
+    pub(crate) fn plan(settings: &Settings, is_new_token: bool, layout: &Layout) -> anyhow::Result<Self> {
         let config = &settings.config;
         let mut plan = Self::default();
         let password_file = layout.path(PASSWORD);
@@ -99,7 +99,7 @@ impl SecretFiles {
 
     /// # Errors
     /// A file can't be created, or made readable for the account.
-    pub fn write(&self, account: Option<Account>, made: &mut Vec<String>) -> anyhow::Result<()> {
+    pub(crate) fn write(&self, account: Option<Account>, made: &mut Vec<String>) -> anyhow::Result<()> {
         for (path, content) in &self.files {
             if let Some(content) = content {
                 layout::create(path, content.expose(), 0o600, made)?;
@@ -110,16 +110,16 @@ impl SecretFiles {
     }
 
     /// True if this file has been checked, and [`Self::write`] lets the node read it.
-    pub fn provides(&self, file: &Path) -> bool {
+    pub(crate) fn provides(&self, file: &Path) -> bool {
         self.files.iter().any(|(path, _)| path == file)
     }
 
-    pub fn fingerprint(&self) -> Option<String> {
+    pub(crate) fn fingerprint(&self) -> Option<String> {
         self.token.as_ref().map(Token::fingerprint)
     }
 
     /// Prints the token's fingerprint, and at the node that has made it, how the others get it.
-    pub fn tell_token(&self, config: &Config, is_terminal: bool) {
+    pub(crate) fn tell_token(&self, config: &Config, is_terminal: bool) {
         let Some(token) = &self.token else { return };
         let path = config.token_file.display();
         let fingerprint = token.fingerprint();
@@ -163,7 +163,7 @@ fn read_authorities(path: &Path) -> anyhow::Result<Vec<Secret>> {
     Ok(vec![text])
 }
 
-pub fn joined(lines: impl Iterator<Item = Secret>) -> Secret {
+pub(crate) fn joined(lines: impl Iterator<Item = Secret>) -> Secret {
     let lines = Vec::from_iter(lines);
     Secret::new(Vec::from_iter(lines.iter().map(Secret::expose)).concat())
 }

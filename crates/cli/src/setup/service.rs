@@ -20,7 +20,7 @@ const WAIT_TIME_MAX: Duration = Duration::from_secs(10);
 const POLL: Duration = Duration::from_millis(200);
 
 #[derive(Debug)]
-pub enum State {
+pub(crate) enum State {
     Ready,
     /// The node is not ready; the text is its own account of what it waits for.
     Waiting(String),
@@ -31,7 +31,7 @@ pub enum State {
 
 /// # Errors
 /// A new node could not bind its ports.
-pub fn check_ports(config: &Config) -> anyhow::Result<()> {
+pub(crate) fn check_ports(config: &Config) -> anyhow::Result<()> {
     for address in [PEER_PORT, HTTP_PORT, RESP_PORT].map(|port| config.address(port)) {
         if let Err(error) = TcpListener::bind(&address) {
             bail!(
@@ -46,7 +46,7 @@ pub fn check_ports(config: &Config) -> anyhow::Result<()> {
 ///
 /// # Errors
 /// It does not start.
-pub fn start(layout: &Layout) -> anyhow::Result<()> {
+pub(crate) fn start(layout: &Layout) -> anyhow::Result<()> {
     enable(layout)?;
     let started = run("systemctl", &["start", &layout.service()]);
     started.with_context(|| format!("the node does not start; {}", see_log(layout)))
@@ -57,7 +57,7 @@ fn enable(layout: &Layout) -> anyhow::Result<()> {
     run("systemctl", &["enable", &layout.service()])
 }
 
-pub fn is_active(layout: &Layout) -> bool {
+pub(crate) fn is_active(layout: &Layout) -> bool {
     output("systemctl", &["is-active", &layout.service()]).is_ok_and(|it| it.stdout.starts_with(b"activ"))
 }
 
@@ -70,7 +70,7 @@ fn see_log(layout: &Layout) -> String {
 ///
 /// # Errors
 /// It does not start, or ends again.
-pub fn start_with_backups(layout: &Layout, config: &Config, has_changed: bool) -> anyhow::Result<State> {
+pub(crate) fn start_with_backups(layout: &Layout, config: &Config, has_changed: bool) -> anyhow::Result<State> {
     let ask = |target| {
         let answer = Client::probe(&endpoint(config), &Credentials::default(), target).ok()?;
         let document: Value = serde_json::from_slice(&answer.body).unwrap_or_default();
@@ -119,7 +119,7 @@ fn endpoint(config: &Config) -> Endpoint {
 
 /// # Errors
 /// The node has ended again.
-pub fn await_ready(layout: &Layout, config: &Config, started: Instant) -> anyhow::Result<State> {
+pub(crate) fn await_ready(layout: &Layout, config: &Config, started: Instant) -> anyhow::Result<State> {
     let endpoint = endpoint(config);
     let give_up = started + WAIT_TIME_MAX;
     let see_log = see_log(layout);
@@ -139,7 +139,7 @@ pub fn await_ready(layout: &Layout, config: &Config, started: Instant) -> anyhow
 }
 
 /// What an operator types to start the node.
-pub fn start_command(layout: &Layout) -> String {
+pub(crate) fn start_command(layout: &Layout) -> String {
     let enable = format!("systemctl enable --now {}", layout.service());
     if layout.has_systemd() {
         return format!("sudo {enable}");
@@ -159,7 +159,7 @@ pub fn start_command(layout: &Layout) -> String {
 ///
 /// # Errors
 /// It fails; with what it said.
-pub fn run(program: &str, words: &[&str]) -> anyhow::Result<()> {
+pub(crate) fn run(program: &str, words: &[&str]) -> anyhow::Result<()> {
     let Output { status, stderr, .. } = output(program, words)?;
     let said = String::from_utf8_lossy(&stderr);
     ensure!(
@@ -175,7 +175,7 @@ pub fn run(program: &str, words: &[&str]) -> anyhow::Result<()> {
 ///
 /// # Errors
 /// It can't be started.
-pub fn output(program: &str, words: &[&str]) -> anyhow::Result<Output> {
+pub(crate) fn output(program: &str, words: &[&str]) -> anyhow::Result<Output> {
     // After a plain `su`, PATH lacks the folders of useradd.
     let mut path = std::env::var_os("PATH").unwrap_or_else(|| "/usr/bin:/bin".into());
     path.push(":/usr/sbin:/sbin");

@@ -16,10 +16,11 @@ use super::backups::Backups;
 use super::layout::{ETCD_CLIENT_CA, Layout, PASSWORD, STATE, TOKEN, without_parents};
 use super::unit;
 
-pub const HEADING: &str = "# This node's settings. After a change, `torc serve --check --config FILE` checks them.\n";
+pub(crate) const HEADING: &str =
+    "# This node's settings. After a change, `torc serve --check --config FILE` checks them.\n";
 
 #[derive(Debug)]
-pub struct Settings {
+pub(crate) struct Settings {
     pub config: Config,
     /// The text that the configuration file is to have.
     pub text: String,
@@ -36,7 +37,7 @@ pub struct Settings {
 
 /// What becomes of the configuration file.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum ConfigFile {
+pub(crate) enum ConfigFile {
     New,
     Changed,
     Kept,
@@ -47,7 +48,7 @@ impl Settings {
     ///
     /// # Errors
     /// Every problem of the configuration and of its data directory.
-    pub fn plan(args: &SetupArgs, layout: &Layout) -> anyhow::Result<Self> {
+    pub(crate) fn plan(args: &SetupArgs, layout: &Layout) -> anyhow::Result<Self> {
         let mut flags = Layers::default();
         args.node.lay_over(&mut flags);
         ensure!(flags.problems.is_empty(), Problems(flags.problems));
@@ -104,7 +105,7 @@ impl Settings {
     ///
     /// # Errors
     /// As [`Self::plan`].
-    pub fn further(text: String, file: ConfigFile, layout: &Layout) -> anyhow::Result<Self> {
+    pub(crate) fn further(text: String, file: ConfigFile, layout: &Layout) -> anyhow::Result<Self> {
         let config = agreeing(&layout.config(), &text, &Table::new())?;
         check_directory(&config, &layout.config())?;
         Ok(Self {
@@ -120,7 +121,7 @@ impl Settings {
 
     /// # Errors
     /// Every problem of the new text.
-    pub fn rewrite(&mut self, text: String, layout: &Layout) -> anyhow::Result<()> {
+    pub(crate) fn rewrite(&mut self, text: String, layout: &Layout) -> anyhow::Result<()> {
         if text != self.text && self.file == ConfigFile::Kept {
             self.file = ConfigFile::Changed;
         }
@@ -140,7 +141,7 @@ fn check_directory(config: &Config, path: &Path) -> anyhow::Result<()> {
     }
 }
 
-pub fn text(path: &Path) -> Value {
+pub(crate) fn text(path: &Path) -> Value {
     path.display().to_string().into()
 }
 

@@ -30,12 +30,12 @@ const BACKUP_DROP_IN: &str = "backup-folder.conf";
 const HIDDEN: [&str; 6] = ["/home", "/root", "/run/user", "/tmp", "/var/tmp", "/dev"];
 
 /// The files to write: path, content and mode.
-pub struct Unit(Vec<(PathBuf, Vec<u8>, u32)>);
+pub(crate) struct Unit(Vec<(PathBuf, Vec<u8>, u32)>);
 
 impl Unit {
     /// # Errors
     /// The unit could not reach the data directory or the folder of backups, or has no program to run.
-    pub fn plan(layout: &Layout, config: &Config, backup_folder: Option<&Path>) -> anyhow::Result<Self> {
+    pub(crate) fn plan(layout: &Layout, config: &Config, backup_folder: Option<&Path>) -> anyhow::Result<Self> {
         let mut files = Vec::new();
         let drop_ins = layout.path(FOLDERS[0]).join(format!("{}.service.d", layout.service()));
         if let Some(folder) = backup_folder {
@@ -92,13 +92,13 @@ impl Unit {
     }
 
     /// True if it has nothing to write.
-    pub fn is_in_place(&self) -> bool {
+    pub(crate) fn is_in_place(&self) -> bool {
         self.0.is_empty()
     }
 
     /// # Errors
     /// A file can't be written.
-    pub fn write(&self, made: &mut Vec<String>, changed: &mut Vec<String>) -> anyhow::Result<()> {
+    pub(crate) fn write(&self, made: &mut Vec<String>, changed: &mut Vec<String>) -> anyhow::Result<()> {
         for (path, content, mode) in &self.0 {
             // The further nodes of a machine have their template in common.
             let is_made = made.contains(&path.display().to_string());
@@ -166,19 +166,19 @@ fn unit_text(layout: &Layout, program: &str) -> anyhow::Result<String> {
 }
 
 /// True if no folder above a file keeps the node from it.
-pub fn can_reach(layout: &Layout, file: &Path) -> bool {
+pub(crate) fn can_reach(layout: &Layout, file: &Path) -> bool {
     !is_hidden(layout, file) && (!layout.is_of_this_machine() || file.ancestors().skip(1).all(is_open))
 }
 
 /// True if the unit hides a path, or a place to which a link on the way leads.
-pub fn is_hidden(layout: &Layout, path: &Path) -> bool {
+pub(crate) fn is_hidden(layout: &Layout, path: &Path) -> bool {
     let hidden = HIDDEN.map(|hidden| resolved(&layout.path(hidden)));
     let mut places = path.ancestors().map(resolved);
     places.any(|place| hidden.iter().any(|hidden| place.starts_with(hidden)))
 }
 
 /// True if a drop-in of the operator's widens what the node may reach, so that the embedded unit does not tell.
-pub fn is_customised(layout: &Layout) -> bool {
+pub(crate) fn is_customised(layout: &Layout) -> bool {
     let template = if layout.is_first() { UNIT } else { TEMPLATE };
     let folders = [format!("{template}.d"), format!("{}.service.d", layout.service())];
     let listings = folders.map(|folder| layout.path(FOLDERS[0]).join(folder).read_dir());
@@ -219,7 +219,7 @@ fn is_open(path: &Path) -> bool {
 }
 
 /// The program that runs the node where systemd does not: one that the node's account may run.
-pub fn program(layout: &Layout) -> PathBuf {
+pub(crate) fn program(layout: &Layout) -> PathBuf {
     let own = std::env::current_exe().unwrap_or_else(|_| "torc".into());
     let copy = layout.path(COPIED_PROGRAM);
     if !unit_can_run(&own) && copy.exists() {

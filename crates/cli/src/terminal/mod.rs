@@ -1,7 +1,7 @@
 //! Terminal output. Keys, values, names and a node's messages are untrusted text, so control characters are escaped
 //! here. Only keys and values that go to a pipe or a file stay exactly as they are.
 
-pub mod progress;
+pub(crate) mod progress;
 mod quoting;
 
 use std::io::{ErrorKind, IsTerminal, Write};
@@ -9,7 +9,7 @@ use std::io::{ErrorKind, IsTerminal, Write};
 use serde_json::Value;
 use torc_host::escaping::{escaped, one_line, plain_lines};
 
-pub use self::quoting::quoted;
+pub(crate) use self::quoting::quoted;
 
 /// Prints lines of our own making on standard output. JSON keeps its meaning, because the escapes are JSON's.
 pub fn print_line(text: &str) {
@@ -18,7 +18,7 @@ pub fn print_line(text: &str) {
 
 /// Prints exactly these bytes. A closed pipe (`torc list | head`) ends the program quietly. Any other error, such as a
 /// full disk, ends it with the exit code of a failure, so that no script takes a part of the output for all of it.
-pub fn print_bytes(bytes: &[u8]) {
+pub(crate) fn print_bytes(bytes: &[u8]) {
     let mut out = std::io::stdout().lock();
     match out.write_all(bytes).and_then(|()| out.flush()) {
         Ok(()) => {}
@@ -33,7 +33,7 @@ pub fn print_bytes(bytes: &[u8]) {
 }
 
 /// Prints a value: exactly, unless a terminal shows it.
-pub fn print_value(value: &[u8]) {
+pub(crate) fn print_value(value: &[u8]) {
     if std::io::stdout().is_terminal() {
         print_bytes((escaped(value, &['\n', '\t']) + "\n").as_bytes());
     } else {
@@ -42,12 +42,12 @@ pub fn print_value(value: &[u8]) {
 }
 
 /// Prints one line on standard error.
-pub fn note(text: &str) {
+pub(crate) fn note(text: &str) {
     let _ = writeln!(std::io::stderr(), "{}", one_line(text));
 }
 
 /// A JSON value for a table: texts on one line and without quotes, nothing as `-`.
-pub fn shown(value: &Value) -> String {
+pub(crate) fn shown(value: &Value) -> String {
     match value {
         Value::Null => "-".to_owned(),
         Value::String(text) => one_line(text),

@@ -11,7 +11,7 @@ use super::note;
 const LINE_EVERY: Duration = Duration::from_secs(5);
 
 /// How much is done.
-pub struct ProgressMeter {
+pub(crate) struct ProgressMeter {
     /// The verb in the message, such as `loaded`.
     what: &'static str,
     bar: Option<ProgressBar>,
@@ -25,7 +25,7 @@ pub struct ProgressMeter {
 
 impl ProgressMeter {
     /// `whole`, if known, is the total number of parts (bytes, or whatever the unit is).
-    pub fn new(what: &'static str, whole: Option<u64>) -> Self {
+    pub(crate) fn new(what: &'static str, whole: Option<u64>) -> Self {
         let bar = std::io::stderr().is_terminal().then(|| {
             let (bar, template) = match whole {
                 Some(whole) => (ProgressBar::new(whole), "[{wide_bar}] {percent:>3} % {msg}"),
@@ -47,7 +47,7 @@ impl ProgressMeter {
     }
 
     /// Counts more records and parts as done.
-    pub fn add(&mut self, records: u64, parts: u64) {
+    pub(crate) fn add(&mut self, records: u64, parts: u64) {
         self.records += records;
         self.done += parts;
         match &self.bar {
@@ -68,12 +68,12 @@ impl ProgressMeter {
     }
 
     /// How many records are done.
-    pub fn records(&self) -> u64 {
+    pub(crate) fn records(&self) -> u64 {
         self.records
     }
 
     /// All is done: a last line, unless the command says it in JSON. Gives back how many records it was.
-    pub fn finish(self, json: bool) -> u64 {
+    pub(crate) fn finish(self, json: bool) -> u64 {
         if let Some(bar) = &self.bar {
             bar.finish_and_clear();
         }

@@ -137,13 +137,13 @@ impl Sink for Vec<u8> {
     }
 }
 
-impl<const N: usize> Sink for SmallVec<[u8; N]> {
+impl<const N: usize> Sink for SmallVec<u8, N> {
     fn push(&mut self, byte: u8) {
         Self::push(self, byte);
     }
 
     fn extend_from_slice(&mut self, bytes: &[u8]) {
-        Self::extend_from_slice(self, bytes);
+        Self::extend_from_slice_copy(self, bytes);
     }
 }
 

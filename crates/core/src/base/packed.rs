@@ -200,7 +200,7 @@ impl<T: Packed> Packed for Vec<T> {
     }
 }
 
-impl<T: Packed, const N: usize> Packed for SmallVec<[T; N]> {
+impl<T: Packed, const N: usize> Packed for SmallVec<T, N> {
     fn pack(&self, out: &mut Vec<u8>) {
         pack_all(self.iter(), out);
     }

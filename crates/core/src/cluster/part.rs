@@ -14,7 +14,7 @@ use crate::base::mutants::{Mutant, active};
 use crate::cluster::{Copies, Refusal, Step};
 
 /// Distinct nodes, in order.
-pub type Replicas = SmallVec<[NodeId; 3]>;
+pub type Replicas = SmallVec<NodeId, 3>;
 
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Part {

@@ -251,9 +251,9 @@ impl Routing {
 
     /// The nodes that keep hints for a partition's unreachable replicas, best first.
     #[must_use]
-    pub fn fallbacks(&self, place: Place) -> SmallVec<[NodeId; 4]> {
+    pub fn fallbacks(&self, place: Place) -> SmallVec<NodeId, 4> {
         let part = self.part(place);
-        part.map_or_else(SmallVec::new, |part| SmallVec::from_slice(&part.fallbacks))
+        part.map_or_else(SmallVec::new, |part| part.fallbacks.as_slice().into())
     }
 
     /// True if this node is one of the partition's fallbacks.

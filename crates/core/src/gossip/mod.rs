@@ -55,7 +55,7 @@ const EVIDENCE_PERIODS: u64 = 3;
 #[derive(Clone, PartialEq, Debug)]
 pub enum Output {
     Send {
-        to: SmallVec<[NodeId; 3]>,
+        to: SmallVec<NodeId, 3>,
         message: GossipMessage,
     },
     /// A member's liveness has changed.

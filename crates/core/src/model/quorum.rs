@@ -120,7 +120,7 @@ impl QuorumSize {
         };
         let of_dc = |dc: DcId, count: fn(u8) -> u8| match copies_in(dc) {
             0 => Err(QuorumTooLarge { asked: 1, n: 0 }),
-            copies => Ok(Need::PerDc(SmallVec::from_slice(&[(dc, count(copies))]))),
+            copies => Ok(Need::PerDc(SmallVec::inline([(dc, count(copies))]))),
         };
         match self {
             Self::Count(count) => any(count),
@@ -132,7 +132,7 @@ impl QuorumSize {
             Self::LocalQuorum => of_dc(local, majority),
             Self::QuorumIn(dc) => of_dc(dc, majority),
             Self::EachQuorum => {
-                let mut dcs: SmallVec<[DcId; 2]> = replicas.iter().map(|replica| replica.dc).collect();
+                let mut dcs: SmallVec<DcId, 2> = replicas.iter().map(|replica| replica.dc).collect();
                 dcs.sort_unstable();
                 dcs.dedup();
                 Ok(Need::PerDc(
@@ -182,7 +182,7 @@ pub enum Need {
     /// This many distinct replicas.
     Any(u8),
     /// This many in each of these data centres.
-    PerDc(SmallVec<[(DcId, u8); 2]>),
+    PerDc(SmallVec<(DcId, u8), 2>),
 }
 
 impl Need {
@@ -217,7 +217,7 @@ enum Answer {
 /// Who has answered one operation, over its replicas.
 #[derive(Clone, Debug)]
 pub struct Tally {
-    replicas: SmallVec<[(Replica, Answer); 3]>,
+    replicas: SmallVec<(Replica, Answer), 3>,
     /// How many entries at the front are replicas; the rest are fallbacks.
     n: u8,
     need: Need,
@@ -257,7 +257,7 @@ impl Tally {
     #[must_use]
     pub(crate) fn of_sides(replicas: &Replicas, need: impl Fn(&[Replica]) -> Need) -> Self {
         if active(Mutant::UnionCounts) {
-            let all: SmallVec<[Replica; 3]> = replicas.writers().collect();
+            let all: SmallVec<Replica, 3> = replicas.writers().collect();
             return Self::new(&all, need(replicas));
         }
         let mut tally = Self::new(replicas, need(replicas));
@@ -274,12 +274,12 @@ impl Tally {
     /// their own, and the rest get whichever are left. Among those, a fallback on a further machine comes first.
     pub(crate) fn take_fallbacks(
         &mut self,
-        line: &mut SmallVec<[Replica; 3]>,
+        line: &mut SmallVec<Replica, 3>,
         away: &[Replica],
         share_machine: &impl Fn(NodeId, NodeId) -> bool,
-    ) -> SmallVec<[(Replica, Replica); 3]> {
+    ) -> SmallVec<(Replica, Replica), 3> {
         let mut pairs = SmallVec::new();
-        let mut without = SmallVec::<[Replica; 3]>::from_slice(away);
+        let mut without = SmallVec::<Replica, 3>::from(away);
         for takes_any in [false, true] {
             for replica in std::mem::take(&mut without) {
                 let is_beside_holder = |node| {
@@ -404,7 +404,7 @@ impl Tally {
 
     /// The replicas it counts over.
     #[must_use]
-    pub fn replicas(&self) -> SmallVec<[Replica; 3]> {
+    pub fn replicas(&self) -> SmallVec<Replica, 3> {
         let replicas = &self.replicas[..usize::from(self.n)];
         replicas.iter().map(|replica| replica.0).collect()
     }
@@ -522,14 +522,14 @@ pub struct Replicas {
 
 #[derive(PartialEq, Eq, Debug, Default)]
 struct Sides {
-    nodes: SmallVec<[Replica; 3]>,
-    others: SmallVec<[Replica; 3]>,
+    nodes: SmallVec<Replica, 3>,
+    others: SmallVec<Replica, 3>,
 }
 
 impl Replicas {
     /// `others` is empty unless a replica is changing.
     #[must_use]
-    pub fn new(epoch: Epoch, nodes: SmallVec<[Replica; 3]>, others: SmallVec<[Replica; 3]>) -> Self {
+    pub fn new(epoch: Epoch, nodes: SmallVec<Replica, 3>, others: SmallVec<Replica, 3>) -> Self {
         let sides = Arc::new(Sides { nodes, others });
         Self { epoch, sides }
     }

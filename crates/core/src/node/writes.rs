@@ -73,7 +73,7 @@ impl Node {
         let site = &mut self.site;
         let is_named = |node: &NodeId| write.sessions.iter().any(|session| session.0 == *node);
         let is_near = |node: &NodeId| site.routing.dc_of(*node) == site.routing.own_dc();
-        let others = SmallVec::<[_; 3]>::from_iter(site.peers.up().filter(is_named).filter(is_near));
+        let others = SmallVec::<_, 3>::from_iter(site.peers.up().filter(is_named).filter(is_near));
         let mut relayed = write.clone();
         if active(Mutant::RelayRenewsTokens) {
             relayed.sessions = site.sessions_of(&others);

@@ -97,7 +97,7 @@ pub enum Effect {
     /// Send one message to these nodes; encode it once.
     Send {
         /// The receivers; never this node.
-        to: SmallVec<[NodeId; 3]>,
+        to: SmallVec<NodeId, 3>,
         /// A write in it may leave before the local commit is durable.
         envelope: Box<Envelope>,
     },

@@ -339,7 +339,7 @@ pub struct WriteRecords {
     pub epoch: Epoch,
     /// The session token of each receiver, as the sender knew it when the operation started: the message is encoded
     /// once for all of them.
-    pub sessions: SmallVec<[(NodeId, u64); 3]>,
+    pub sessions: SmallVec<(NodeId, u64), 3>,
     /// The replica that could not be reached: the receiver keeps the records as hints for it.
     pub fallback_for: Option<NodeId>,
     /// What the receiver does if its disk is full.

@@ -428,7 +428,7 @@ pub(crate) fn is_too_far_ahead(claimed: u64, own: u64) -> bool {
 
 /// The greatest value that a majority of the voters reaches.
 pub(crate) fn agreed(voters: &[MemberId], value: impl Fn(MemberId) -> u64) -> u64 {
-    let mut values: SmallVec<[u64; 8]> = voters.iter().map(|member_id| value(*member_id)).collect();
+    let mut values: SmallVec<u64, 8> = voters.iter().map(|member_id| value(*member_id)).collect();
     values.sort_unstable();
     let minority = values.len().saturating_sub(1) / 2;
     values.get(minority).copied().unwrap_or(0)

@@ -25,7 +25,7 @@ pub(crate) struct Lateness {
 #[derive(Debug)]
 struct Measurement {
     ends_at: Time,
-    answered: SmallVec<[NodeId; 3]>,
+    answered: SmallVec<NodeId, 3>,
     least_us: u64,
     /// The least round trip that the peers have named.
     usual_us: u64,

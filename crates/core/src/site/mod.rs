@@ -397,7 +397,7 @@ impl Site {
     /// The fallbacks for a key, in order: the reachable nodes among the first 2N of its preference list that are not
     /// replicas.
     #[must_use]
-    pub fn fallbacks(&self, key: &RecordKey) -> SmallVec<[Replica; 3]> {
+    pub fn fallbacks(&self, key: &RecordKey) -> SmallVec<Replica, 3> {
         let fallbacks = self.routing.fallbacks(self.routing.place_of(key));
         let reachable = fallbacks.into_iter().filter(|&node| self.is_reachable(node));
         let replica_at = |node| Replica {

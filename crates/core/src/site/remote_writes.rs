@@ -27,9 +27,9 @@ pub(crate) struct RemoteWrites {
 #[derive(Debug)]
 struct RemoteWrite {
     sent_at: Time,
-    silent: SmallVec<[NodeId; 4]>,
+    silent: SmallVec<NodeId, 4>,
     /// The name and the weight of each record.
-    records: SmallVec<[(RecordKey, usize); 1]>,
+    records: SmallVec<(RecordKey, usize), 1>,
 }
 
 impl RemoteWrites {
@@ -50,7 +50,7 @@ impl RemoteWrites {
                     .collect(),
             }
         });
-        write.silent.extend_from_slice(receivers);
+        write.silent.extend_from_slice_copy(receivers);
     }
 
     /// Each write that a replica has yet to acknowledge: the replica, one of the records, and when it was sent.
@@ -78,7 +78,7 @@ impl Site {
     pub(crate) fn watch_remote_writes(&mut self, attempt: Attempt, to: &[NodeId], records: &Records) {
         let own_dc = self.routing.own_dc();
         let remote = to.iter().copied().filter(|node| self.routing.dc_of(*node) != own_dc);
-        let remote = SmallVec::<[_; 4]>::from_iter(remote);
+        let remote = SmallVec::<_, 4>::from_iter(remote);
         if remote.is_empty() || !self.has_site_copies(records[0].0.bucket()) {
             return;
         }

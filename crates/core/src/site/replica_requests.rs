@@ -57,7 +57,7 @@ impl Site {
         self.send(&peers, Message::Read(read));
     }
 
-    fn peers_among(&self, nodes: &[NodeId]) -> SmallVec<[NodeId; 3]> {
+    fn peers_among(&self, nodes: &[NodeId]) -> SmallVec<NodeId, 3> {
         nodes.iter().copied().filter(|&node| node != self.id).collect()
     }
 
@@ -116,7 +116,7 @@ impl Site {
         self.send(&[relay], Message::RelayWrite(write));
     }
 
-    pub(crate) fn sessions_of(&self, nodes: &[NodeId]) -> SmallVec<[(NodeId, u64); 3]> {
+    pub(crate) fn sessions_of(&self, nodes: &[NodeId]) -> SmallVec<(NodeId, u64), 3> {
         nodes.iter().map(|&node| (node, self.peers.session_of(node))).collect()
     }
 
@@ -134,7 +134,7 @@ impl Site {
             op: Some(attempt.op),
             attempt: attempt.number,
             epoch: attempt.epoch,
-            sessions: SmallVec::from_slice(&[(fallback, self.peers.session_of(fallback))]),
+            sessions: SmallVec::inline([(fallback, self.peers.session_of(fallback))]),
             fallback_for: Some(replica),
             space,
             records,

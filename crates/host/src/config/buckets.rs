@@ -22,7 +22,7 @@ const FOUNDING_ID_MAX: u32 = 1 << 30;
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 #[allow(missing_docs)]
-pub struct BucketConfig {
+pub(crate) struct BucketConfig {
     pub name: String,
     pub id: Option<u32>,
     pub mode: Option<String>,

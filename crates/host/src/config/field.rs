@@ -2,7 +2,7 @@
 
 /// A field's type and range.
 #[derive(Clone, Copy, PartialEq, Debug)]
-pub enum Kind {
+pub(crate) enum Kind {
     /// Any text.
     Text,
     /// An integer in this inclusive range.
@@ -33,7 +33,7 @@ pub enum Kind {
 
 /// One field.
 #[derive(Clone, Copy, Debug)]
-pub struct Field {
+pub(crate) struct Field {
     /// Its path: `name`, `limits.connections_max`.
     pub name: &'static str,
     /// What it may hold.
@@ -62,6 +62,6 @@ pub(super) const fn field(name: &'static str, kind: Kind, default: &'static str,
 }
 
 /// The environment variable of a field: `limits.connections_max` is `TORC_LIMITS_CONNECTIONS_MAX`.
-pub fn variable(field: &Field) -> String {
+pub(crate) fn variable(field: &Field) -> String {
     format!("TORC_{}", field.name.replace('.', "_").to_uppercase())
 }

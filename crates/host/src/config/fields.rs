@@ -6,14 +6,14 @@ use torc_core::cluster::handshake::BASE_PORT_MAX;
 
 use super::Allow;
 pub(super) use super::field::field;
-pub use super::field::{Field, Kind};
+pub(crate) use super::field::{Field, Kind};
 use super::section_fields::SECTION_FIELDS;
 
 pub(super) const PORT: Kind = Kind::Number(1, BASE_PORT_MAX as i64);
 pub(super) const CAPACITY: Kind = Kind::Number(1, 1_000_000);
 
 /// The fields that the file and the environment can both set, in the manual's order.
-pub const FIELDS: &[Field] = &{
+pub(crate) const FIELDS: &[Field] = &{
     let mut all = [TOP_FIELDS[0]; TOP_FIELDS.len() + SECTION_FIELDS.len()];
     let (top, sections) = all.split_at_mut(TOP_FIELDS.len());
     top.copy_from_slice(TOP_FIELDS);

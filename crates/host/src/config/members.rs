@@ -13,7 +13,7 @@ use super::{Config, PEER_PORT, join_host};
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 #[allow(missing_docs)]
-pub struct MemberConfig {
+pub(crate) struct MemberConfig {
     pub name: String,
     pub host: String,
     pub base_port: u16,

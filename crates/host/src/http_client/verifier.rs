@@ -13,14 +13,14 @@ use rustls::{DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
 use crate::tls::{is_authority_as_server, provider};
 
 #[derive(Debug)]
-pub struct Verifier {
+pub(crate) struct Verifier {
     usual: Arc<WebPkiServerVerifier>,
     roots: Arc<RootCertStore>,
 }
 
 impl Verifier {
     /// There must be at least one root.
-    pub fn new(roots: RootCertStore) -> Self {
+    pub(crate) fn new(roots: RootCertStore) -> Self {
         let roots = Arc::new(roots);
         let usual = WebPkiServerVerifier::builder_with_provider(Arc::clone(&roots), provider()).build();
         let usual = usual.expect("there is a root, and no revocation list");

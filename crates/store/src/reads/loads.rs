@@ -35,7 +35,7 @@ const MISSED_PER_MILLE_MAX: u32 = 400;
 const PROBE_EVERY: u32 = 16;
 
 /// The other operations that wait for the same record.
-pub(crate) type Others = SmallVec<[Token; 2]>;
+pub(crate) type Others = SmallVec<Token, 2>;
 
 #[derive(Debug)]
 struct Load {

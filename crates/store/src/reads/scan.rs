@@ -79,7 +79,7 @@ impl Scan {
         let in_log = in_log.take_while_inclusive(|(.., extent)| extent.is_removal() || records.next().is_some());
         // The names' cache misses overlap only in a loop without the atomic counts of references to segments.
         let in_log = Vec::from_iter(in_log).into_iter();
-        let owned = |(name, segment, extent): Placed| (Name::from_slice(name), WalValue::new(segment, extent));
+        let owned = |(name, segment, extent): Placed| (name.clone(), WalValue::new(segment, extent));
         let in_log: Arc<[_]> = in_log.map(owned).collect();
         let rest = names.next().map(|(name, ..)| match (direction, in_log.last()) {
             (Direction::Backwards, Some((last, _))) => Bytes::copy_from_slice(last),

@@ -177,7 +177,7 @@ impl Store {
         let mut bytes = 0;
         loop {
             let wanted = (size.records_max.saturating_sub(records) as usize + 1).min(CHUNK_RECORDS);
-            let chunk = SmallVec::<[RecordKey; CHUNK_RECORDS]>::from_iter(keys.by_ref().take(wanted));
+            let chunk = SmallVec::<RecordKey, CHUNK_RECORDS>::from_iter(keys.by_ref().take(wanted));
             if chunk.is_empty() {
                 return Some(None);
             }

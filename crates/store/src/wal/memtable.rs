@@ -37,7 +37,7 @@ const RUN_NAMES_MAX: usize = 1 << 16;
 const PREFETCHED_NAMES: usize = 32;
 
 /// The storage key of a record, or of a piece of the node's metadata.
-pub(crate) type Name = SmallVec<[u8; IN_PLACE_BYTES]>;
+pub(crate) type Name = SmallVec<u8, IN_PLACE_BYTES>;
 
 #[derive(Debug)]
 pub(crate) struct Memtable {
@@ -198,7 +198,7 @@ impl Memtable {
             self.bytes += allocated_bytes(name.len());
         }
         if self.is_sampled(name) {
-            self.sample.push(Name::from_slice(name));
+            self.sample.push(Name::from(name));
         }
         if self.sample.len() > SAMPLE_MAX {
             self.halvings += 1;
@@ -269,7 +269,7 @@ impl Entries {
         let open = self.0.pop_if(|chunk| chunk.len() < CHUNK_ENTRIES);
         let mut chunk = open.unwrap_or_else(|| Vec::with_capacity(CHUNK_ENTRIES));
         let number = self.0.len() * CHUNK_ENTRIES + chunk.len();
-        let name = Name::from_slice(name);
+        let name = Name::from(name);
         chunk.push(Entry { name, extent });
         self.0.push(chunk);
         u32::try_from(number).expect("a segment has fewer bytes than that")

@@ -34,7 +34,7 @@ pub(crate) fn is_raft_item(name: &[u8]) -> bool {
 
 pub(crate) fn name_of(group: GroupId, kind: u8, number: u64) -> Name {
     let of_what = [&group.0.to_be_bytes()[..], &[kind], &number.to_be_bytes()].concat();
-    Name::from_slice(&[&PREFIX[..], &of_what].concat())
+    Name::from(&[&PREFIX[..], &of_what].concat()[..])
 }
 
 /// What the name of an item says.

@@ -269,7 +269,7 @@ fn walk(segment: &[u8], number: u32, salt: Salt) -> Result<SegmentContents, u64>
         let mut memtable = found.memtable.inserter();
         let note = |Item { name, stored, extent }: Item<'_>| {
             if is_raft_item(name) {
-                found.raft_items.push((Name::from_slice(name), extent));
+                found.raft_items.push((Name::from(name), extent));
             } else if is_marker(name) {
                 // All that precedes the marker has passed the checksums of its batches.
                 let marker = Marker::read(name, stored, extent.at)?;

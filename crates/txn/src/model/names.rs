@@ -63,7 +63,7 @@ pub const PLACES: u64 = 1 << 40;
 pub const ELEMENT_PREFIX_BYTES: usize = 11;
 
 #[inline]
-pub(crate) fn head(generation: u16, place: u64, key: &[u8]) -> SmallVec<[u8; 64]> {
+pub(crate) fn head(generation: u16, place: u64, key: &[u8]) -> SmallVec<u8, 64> {
     let front = front(generation, b'H', place);
     let mut name = [0; 64];
     let Some(rest) = name.get_mut(8..8 + key.len()) else {
@@ -71,7 +71,7 @@ pub(crate) fn head(generation: u16, place: u64, key: &[u8]) -> SmallVec<[u8; 64]
     };
     rest.copy_from_slice(key);
     name[..8].copy_from_slice(&front);
-    SmallVec::from_buf_and_len(name, 8 + key.len())
+    SmallVec::inline_with_length(name, 8 + key.len())
 }
 
 /// The names of the heads from `place` on.

@@ -146,7 +146,7 @@ impl Root {
     }
 
     #[inline]
-    pub(crate) fn head_name(&self, key: &[u8]) -> SmallVec<[u8; 64]> {
+    pub(crate) fn head_name(&self, key: &[u8]) -> SmallVec<u8, 64> {
         names::head(self.generation(), self.hash(key), key)
     }
 

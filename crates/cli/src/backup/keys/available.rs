@@ -56,7 +56,7 @@ struct OneKey<'a> {
     outcomes: Vec<bool>,
 }
 
-pub fn copy(copy: &KeyCopy, has_siblings: bool, session: &mut Session) -> Result<Counts, Failure> {
+pub(crate) fn copy(copy: &KeyCopy, has_siblings: bool, session: &mut Session) -> Result<Counts, Failure> {
     let shared = copy.clone();
     let mut pool = WorkerPool::start(session, move |session, key: Bytes| {
         let mut one = OneKey {

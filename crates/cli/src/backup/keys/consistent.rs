@@ -18,7 +18,7 @@ struct Record {
     record: String,
 }
 
-pub fn copy(copy: &KeyCopy, session: &mut Session) -> Result<Counts, Failure> {
+pub(crate) fn copy(copy: &KeyCopy, session: &mut Session) -> Result<Counts, Failure> {
     let mut counts = Counts::default();
     // A page has at most one piece of each key, so its pipeline may be sent twice.
     let path = format!("/v1/records/{}?limit=1000&consistency=strong", copy.temporary);

@@ -13,7 +13,7 @@ use crate::failure::{Failure, Intent, malformed};
 use crate::session::{Session, typed};
 
 #[derive(Clone)]
-pub struct KeyCopy {
+pub(crate) struct KeyCopy {
     /// The bucket into which the backup is restored.
     pub temporary: String,
     pub live: String,
@@ -23,14 +23,14 @@ pub struct KeyCopy {
 
 /// `--key` and `--prefix`.
 #[derive(Clone)]
-pub struct Choice {
+pub(crate) struct Choice {
     pub keys: BTreeSet<Vec<u8>>,
     pub prefixes: Vec<Vec<u8>>,
 }
 
 /// What has become of the backup's keys. Each sort key counts as a key.
 #[derive(Default)]
-pub struct Counts {
+pub(crate) struct Counts {
     pub restored: u64,
     /// Those that the live bucket has, without `--replace`.
     pub kept: u64,
@@ -39,13 +39,13 @@ pub struct Counts {
 }
 
 impl Choice {
-    pub fn has(&self, key: &[u8]) -> bool {
+    pub(crate) fn has(&self, key: &[u8]) -> bool {
         self.keys.contains(key) || self.prefixes.iter().any(|prefix| key.starts_with(prefix))
     }
 }
 
 impl Counts {
-    pub fn add(&mut self, choice: &Choice, key: &[u8], is_restored: bool) {
+    pub(crate) fn add(&mut self, choice: &Choice, key: &[u8], is_restored: bool) {
         self.restored += u64::from(is_restored);
         self.kept += u64::from(!is_restored);
         if choice.keys.contains(key) {
@@ -55,7 +55,7 @@ impl Counts {
 }
 
 /// Runs Redis commands that may be repeated, and returns their replies, of which none is an error.
-pub fn run(bucket: &str, commands: &[Value], session: &mut Session) -> Result<Vec<Value>, Failure> {
+pub(crate) fn run(bucket: &str, commands: &[Value], session: &mut Session) -> Result<Vec<Value>, Failure> {
     let path = format!("/v1/redis/{bucket}");
     let body = json!({ "commands": commands });
     session.with_retries(|session| {
@@ -75,11 +75,11 @@ pub fn run(bucket: &str, commands: &[Value], session: &mut Session) -> Result<Ve
 }
 
 /// Any bytes as a word of a Redis command.
-pub fn word(bytes: &[u8]) -> Value {
+pub(crate) fn word(bytes: &[u8]) -> Value {
     json!({ "base64": STANDARD.encode(bytes) })
 }
 
 /// A key or sort key of a listing.
-pub fn decoded(name: &str) -> Result<Bytes, Failure> {
+pub(crate) fn decoded(name: &str) -> Result<Bytes, Failure> {
     percent_decode(name).map_err(|_| malformed())
 }

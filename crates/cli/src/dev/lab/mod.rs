@@ -25,16 +25,16 @@ use torc_host::http_client::Endpoint;
 use super::cluster_file::Entry;
 use super::process::Process;
 use super::ready;
-pub use orders::{Act, Order};
+pub(crate) use orders::{Act, Order};
 
 /// The lab's port, as an offset from the cluster's base port.
 const LAB_PORT: u16 = 9;
 const ORDERS_WAITING_MAX: usize = 16;
 
 /// The supervisor's end of the lab's channel: each order comes with a sender for its result.
-pub type Orders = mpsc::Receiver<(Order, oneshot::Sender<anyhow::Result<()>>)>;
+pub(crate) type Orders = mpsc::Receiver<(Order, oneshot::Sender<anyhow::Result<()>>)>;
 
-pub struct Lab {
+pub(crate) struct Lab {
     pub url: String,
     orders: mpsc::Sender<(Order, oneshot::Sender<anyhow::Result<()>>)>,
     machines: Arc<Machines>,
@@ -129,7 +129,7 @@ impl Lab {
     ///
     /// # Errors
     /// Its port is taken.
-    pub async fn open(base_port: u16) -> anyhow::Result<(Arc<Self>, Orders)> {
+    pub(crate) async fn open(base_port: u16) -> anyhow::Result<(Arc<Self>, Orders)> {
         let port = base_port + LAB_PORT;
         let gateway = Gateway::bind(port).await;
         let gateway =
@@ -147,7 +147,7 @@ impl Lab {
     }
 
     /// Updates the lab's list of nodes from the supervisor's processes.
-    pub fn follow(&self, processes: &[Process]) {
+    pub(crate) fn follow(&self, processes: &[Process]) {
         let mut nodes = self.machines.nodes();
         let mut faults = BTreeMap::from_iter(nodes.drain(..).map(|node| (node.entry.pid, node.faults)));
         nodes.extend(processes.iter().map(|process| Node {

@@ -12,7 +12,7 @@ use crate::dev::process::Process;
 const NOT_DATA: [&str; 3] = ["torc.toml", "log", "stderr"];
 
 #[derive(Debug)]
-pub enum Order {
+pub(crate) enum Order {
     /// One more node.
     Add,
     /// Something for the node of this name.
@@ -20,7 +20,7 @@ pub enum Order {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Act {
+pub(crate) enum Act {
     Kill,
     Start,
     Pause,
@@ -30,7 +30,7 @@ pub enum Act {
 }
 
 impl Act {
-    pub fn of(word: &str) -> Option<Self> {
+    pub(crate) fn of(word: &str) -> Option<Self> {
         Some(match word {
             "kill" => Self::Kill,
             "start" => Self::Start,
@@ -43,7 +43,7 @@ impl Act {
 
     /// # Errors
     /// The process is not the supervisor's child, or the system refuses.
-    pub async fn apply(self, process: &mut Process) -> anyhow::Result<()> {
+    pub(crate) async fn apply(self, process: &mut Process) -> anyhow::Result<()> {
         let name = process.plan.name.clone();
         ensure!(
             by_hand::holder(&process.plan.dir).is_none() || process.child.is_some(),

@@ -21,10 +21,10 @@ use crate::terminal::note;
 /// The most bytes of a table's name in a file's name. With prefix, hash and ending, that stays within 255 bytes.
 const FILE_NAME_BYTES_MAX: usize = 200;
 /// Separates a table's name from its hash in a file's name. No table's name contains it.
-pub const HASH_MARK: char = '~';
+pub(crate) const HASH_MARK: char = '~';
 
 /// The tables that the key may see, by the stems of their files in a backup.
-pub fn all(session: &mut Session) -> Result<BTreeMap<String, String>, Failure> {
+pub(crate) fn all(session: &mut Session) -> Result<BTreeMap<String, String>, Failure> {
     let mut names = Vec::new();
     let mut request = json!({});
     loop {
@@ -38,7 +38,7 @@ pub fn all(session: &mut Session) -> Result<BTreeMap<String, String>, Failure> {
 }
 
 /// Fails if there is a table beside those that were `listed`. A transaction may have moved items into it.
-pub fn check_none_is_new(listed: &BTreeMap<String, String>, session: &mut Session) -> Result<(), Failure> {
+pub(crate) fn check_none_is_new(listed: &BTreeMap<String, String>, session: &mut Session) -> Result<(), Failure> {
     let listed = BTreeSet::from_iter(listed.values());
     let new = all(session)?.into_values().find(|name| !listed.contains(name));
     new.map_or(Ok(()), |name| {
@@ -68,7 +68,7 @@ fn by_stem(names: Vec<String>) -> BTreeMap<String, String> {
 }
 
 /// Tables at one moment.
-pub struct Tables {
+pub(crate) struct Tables {
     /// As they were just before the snapshot.
     schemas: BTreeMap<String, Result<Schema, Failure>>,
     /// `None` if the node is of a release without snapshots.
@@ -77,7 +77,7 @@ pub struct Tables {
 
 impl Tables {
     /// Describes the tables, and fetches the snapshot of `bucket`, which has them. `after_part` may end the work.
-    pub fn fetch<'a>(
+    pub(crate) fn fetch<'a>(
         bucket: &str,
         names: impl IntoIterator<Item = &'a str>,
         session: &mut Session,
@@ -96,7 +96,7 @@ impl Tables {
         Ok(Self { schemas, snapshot })
     }
 
-    pub fn has_snapshot(&self) -> bool {
+    pub(crate) fn has_snapshot(&self) -> bool {
         self.snapshot.is_some()
     }
 }
@@ -111,7 +111,7 @@ fn replaced() -> Failure {
 
 /// Exports the table `name`: its items to `output`, and its schema to `schema_path`. Returns the count and hash of the
 /// items. `after_page` is told how many items each page had.
-pub fn write(
+pub(crate) fn write(
     name: &str,
     tables: &mut Tables,
     mut output: Output,

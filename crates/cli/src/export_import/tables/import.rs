@@ -34,7 +34,7 @@ struct ItemBatch {
 }
 
 /// Creates the table if it is missing. One that exists keeps its settings.
-pub fn create(source: &Source, session: &mut Session) -> Result<(), Failure> {
+pub(crate) fn create(source: &Source, session: &mut Session) -> Result<(), Failure> {
     let (Some(schema), name) = (&source.schema, &source.target.name) else {
         return Ok(());
     };
@@ -76,7 +76,7 @@ pub fn create(source: &Source, session: &mut Session) -> Result<(), Failure> {
 }
 
 /// Gives the tables that the import has created their quotas, and all tables together `requests_max`.
-pub fn limit(sources: &[Source], requests_max: Option<u64>, session: &mut Session) -> Result<(), Failure> {
+pub(crate) fn limit(sources: &[Source], requests_max: Option<u64>, session: &mut Session) -> Result<(), Failure> {
     let created = sources.iter().filter(|source| source.existing.is_none());
     let own = created.filter_map(|source| Some((&*source.target.name, source.schema.as_ref()?.quota()?.clone())));
     let shared = if sources.is_empty() { None } else { requests_max };
@@ -110,7 +110,11 @@ fn tell_differences(name: &str, schema: &Schema, existing: &Schema) {
 }
 
 /// Sends the items of all tables over several connections, and tells `count` what became of them.
-pub fn send(sources: &[Source], session: &mut Session, mut count: impl FnMut(Option<Merged>)) -> Result<(), Failure> {
+pub(crate) fn send(
+    sources: &[Source],
+    session: &mut Session,
+    mut count: impl FnMut(Option<Merged>),
+) -> Result<(), Failure> {
     if sources.is_empty() {
         return Ok(());
     }

@@ -27,21 +27,21 @@ const LINE_BOUNDS: Bounds = Bounds {
     string_bytes: LINE_BYTES_MAX,
 };
 
-pub struct Item {
+pub(crate) struct Item {
     pub line: u64,
     /// Its attributes.
     pub json: String,
 }
 
 /// An item's JSON, the same however a program has formatted it. The item is added to the sum.
-pub fn canonical(item: &mut Value, sum: &mut Sum) -> String {
+pub(crate) fn canonical(item: &mut Value, sum: &mut Sum) -> String {
     item.sort_all_objects();
     let json = item.to_string();
     sum.add(proof::digest("", "", &json));
     json
 }
 
-pub struct Reader<'a> {
+pub(crate) struct Reader<'a> {
     text: Text<Box<dyn Read + 'a>>,
     origin: &'a str,
     line: u64,
@@ -52,7 +52,7 @@ pub struct Reader<'a> {
 
 impl<'a> Reader<'a> {
     /// `content` must be decompressed already. `origin` names the file in errors.
-    pub fn new(content: Box<dyn Read + 'a>, origin: &'a str) -> Self {
+    pub(crate) fn new(content: Box<dyn Read + 'a>, origin: &'a str) -> Self {
         Self {
             text: Text::new(content, None),
             origin,
@@ -62,7 +62,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    pub fn next(&mut self) -> Result<Option<Item>, Failure> {
+    pub(crate) fn next(&mut self) -> Result<Option<Item>, Failure> {
         let mut bytes = Vec::new();
         loop {
             bytes.clear();
@@ -106,17 +106,17 @@ impl<'a> Reader<'a> {
         Item { line: self.line, json }
     }
 
-    pub fn bad(&self, why: &str) -> Failure {
+    pub(crate) fn bad(&self, why: &str) -> Failure {
         Failure::local("bad_line", at_line(self.line, self.origin, why))
     }
 }
 
-pub fn at_line(line: u64, origin: &str, why: &str) -> String {
+pub(crate) fn at_line(line: u64, origin: &str, why: &str) -> String {
     format!("line {line} of {origin}: {why}")
 }
 
 /// Reads the text of a schema file or a manifest, plain or in gzip, in UTF-8 or UTF-16.
-pub fn whole_text(path: &Path, bounds: &Bounds) -> Result<String, Failure> {
+pub(crate) fn whole_text(path: &Path, bounds: &Bounds) -> Result<String, Failure> {
     let text = File::open(path).and_then(|file| bounds.read(Text::new(gzip::unpacked(file), None)));
     text.map_err(|error| unreadable(&path.display().to_string(), &error))
 }

@@ -4,7 +4,7 @@ use serde_json::Value;
 
 /// Why a line has no item.
 #[derive(Debug)]
-pub enum Flaw<'a> {
+pub(crate) enum Flaw<'a> {
     /// The file ends in it.
     Cut,
     NoJson(&'a [u8], serde_json::Error),
@@ -13,7 +13,7 @@ pub enum Flaw<'a> {
 }
 
 /// The attributes of the item on a line, which comes with its line break. An empty line has none.
-pub fn parse(bytes: &[u8]) -> Result<Option<Value>, Flaw<'_>> {
+pub(crate) fn parse(bytes: &[u8]) -> Result<Option<Value>, Flaw<'_>> {
     // Concatenated files have byte order marks in the middle.
     let text = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes).trim_ascii();
     if text.is_empty() {
@@ -58,7 +58,7 @@ fn item_of(mut line: Value) -> Result<Value, String> {
 }
 
 /// Writes an item's numbers with exponents instead of zeros.
-pub fn shorten(item: &mut Value) {
+pub(crate) fn shorten(item: &mut Value) {
     for (_, value) in item.as_object_mut().into_iter().flatten() {
         shorten_numbers(value);
     }

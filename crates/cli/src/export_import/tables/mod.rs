@@ -1,13 +1,13 @@
 //! Export and import of DynamoDB's tables, in DynamoDB's own JSON.
 
-pub mod export;
-pub mod import;
+pub(crate) mod export;
+pub(crate) mod import;
 mod items;
 mod line;
 mod s3;
 mod schema;
-pub mod source;
+pub(crate) mod source;
 mod trial;
 
-pub use items::whole_text;
-pub use schema::beside as schema_beside;
+pub(crate) use items::whole_text;
+pub(crate) use schema::beside as schema_beside;

@@ -9,7 +9,7 @@ use crate::export_import::sources::Doubts;
 use crate::failure::Failure;
 use crate::input::json::Bounds;
 
-pub const SUMMARY: &str = "manifest-summary.json";
+pub(crate) const SUMMARY: &str = "manifest-summary.json";
 const FILES: &str = "manifest-files.json";
 /// An export lies in `PREFIX/AWSDynamoDB/ID`.
 const DEPTH_MAX: usize = 3;
@@ -38,7 +38,7 @@ struct Listed {
 }
 
 /// The data files of the one export in or below a folder, each with the count of its items.
-pub fn files(folder: &Path, doubts: &mut Doubts) -> Result<Vec<(PathBuf, u64)>, Failure> {
+pub(crate) fn files(folder: &Path, doubts: &mut Doubts) -> Result<Vec<(PathBuf, u64)>, Failure> {
     let folder = find(folder)?;
     let summary_path = folder.join(SUMMARY);
     let files_path = folder.join(FILES);

@@ -18,8 +18,8 @@ use crate::session::{Session, buckets};
 const WARM_ON_DEMAND: [u64; 2] = [12_000, 4_000];
 /// The members of `Quota`, which are named as a bucket's settings.
 const QUOTAS: [&str; 2] = ["bytes_max", "requests_max"];
-pub const GLOBAL_INDEXES: &str = "GlobalSecondaryIndexes";
-pub const LOCAL_INDEXES: &str = "LocalSecondaryIndexes";
+pub(crate) const GLOBAL_INDEXES: &str = "GlobalSecondaryIndexes";
+pub(crate) const LOCAL_INDEXES: &str = "LocalSecondaryIndexes";
 
 /// Several times the description of a table that has all its indexes in every region.
 const BOUNDS: Bounds = Bounds {
@@ -30,10 +30,10 @@ const BOUNDS: Bounds = Bounds {
 };
 
 /// The JSON of a schema file. Its member `Table`, the description of the table, is always an object.
-pub struct Schema(Value);
+pub(crate) struct Schema(Value);
 
 /// The schema file of a file of items: `orders.table.json` for `orders.jsonl` and `orders.jsonl.gz`.
-pub fn beside(items: &Path) -> PathBuf {
+pub(crate) fn beside(items: &Path) -> PathBuf {
     let mut stem = items.to_owned();
     for extension in ["gz", "jsonl"] {
         if stem.extension().is_some_and(|own| own == extension) {
@@ -46,7 +46,7 @@ pub fn beside(items: &Path) -> PathBuf {
 
 impl Schema {
     /// The table's schema as the cluster has it; `None` if there is no such table.
-    pub fn of_table(name: &str, session: &mut Session) -> Result<Option<Self>, Failure> {
+    pub(crate) fn of_table(name: &str, session: &mut Session) -> Result<Option<Self>, Failure> {
         let named = json!({ "TableName": name });
         let mut all = match call(session, Intent::Read, "DescribeTable", &named) {
             Err(failure) if exception(&failure.error) == "ResourceNotFoundException" => return Ok(None),
@@ -77,7 +77,7 @@ impl Schema {
     }
 
     /// A schema file, or what `aws dynamodb describe-table` prints, with or without the wrapper.
-    pub fn read(path: &Path) -> Result<Self, Failure> {
+    pub(crate) fn read(path: &Path) -> Result<Self, Failure> {
         let bad = |why: &str| {
             let text = format!(
                 "{}: {why}; `aws dynamodb describe-table --output json` and `torc export` write such files",
@@ -102,27 +102,27 @@ impl Schema {
         Ok(Self(all))
     }
 
-    pub fn into_file(mut self, items: Sum) -> String {
+    pub(crate) fn into_file(mut self, items: Sum) -> String {
         self.0["Export"] = json!(items);
         format!("{:#}\n", self.0)
     }
 
     /// The count and hash of the exported items; `None` unless `torc export` wrote this file.
-    pub fn sum(&self) -> Option<Sum> {
+    pub(crate) fn sum(&self) -> Option<Sum> {
         Sum::deserialize(&self.0["Export"]).ok()
     }
 
     /// The table's quotas, as the settings of a bucket.
-    pub fn quota(&self) -> Option<&Value> {
+    pub(crate) fn quota(&self) -> Option<&Value> {
         Some(&self.0["Quota"]).filter(|quota| quota.as_object().is_some_and(|limits| !limits.is_empty()))
     }
 
-    pub fn member(&self, name: &str) -> &Value {
+    pub(crate) fn member(&self, name: &str) -> &Value {
         &self.0["Table"][name]
     }
 
     /// The name and type of the partition key, and then of the sort key.
-    pub fn keys(&self) -> Vec<(&str, &str)> {
+    pub(crate) fn keys(&self) -> Vec<(&str, &str)> {
         let definitions = list(self.member("AttributeDefinitions"));
         let names = list(self.member("KeySchema")).iter().map(|key| &key["AttributeName"]);
         let typed = names.map(|name| {
@@ -132,19 +132,19 @@ impl Schema {
         typed.collect()
     }
 
-    pub fn ttl(&self) -> Option<&str> {
+    pub(crate) fn ttl(&self) -> Option<&str> {
         let ttl = &self.0["TimeToLiveDescription"];
         let is_on = ["ENABLED", "ENABLING"].contains(&text(&ttl["TimeToLiveStatus"]));
         if is_on { ttl["AttributeName"].as_str() } else { None }
     }
 
     /// True if the schema describes the table's TTL. A plain DescribeTable answer does not.
-    pub fn knows_ttl(&self) -> bool {
+    pub(crate) fn knows_ttl(&self) -> bool {
         self.0["TimeToLiveDescription"].is_object()
     }
 
     /// The indexes of one kind, as a request has them.
-    pub fn indexes(&self, kind: &str) -> Vec<Value> {
+    pub(crate) fn indexes(&self, kind: &str) -> Vec<Value> {
         let lasting = list(self.member(kind))
             .iter()
             .filter(|index| index["IndexStatus"] != "DELETING");
@@ -162,7 +162,7 @@ impl Schema {
         new.collect()
     }
 
-    pub fn has_index(&self, name: &Value) -> bool {
+    pub(crate) fn has_index(&self, name: &Value) -> bool {
         let mut all = [GLOBAL_INDEXES, LOCAL_INDEXES]
             .into_iter()
             .flat_map(|kind| list(self.member(kind)));
@@ -170,7 +170,7 @@ impl Schema {
     }
 
     /// The request of CreateTable.
-    pub fn creation(&self, name: &str) -> Value {
+    pub(crate) fn creation(&self, name: &str) -> Value {
         let table = &self.0["Table"];
         let is_own = |tag: &&Value| !text(&tag["Key"]).starts_with("aws:");
         let tags = Vec::from_iter(list(&self.0["Tags"]).iter().filter(is_own).cloned());
@@ -213,7 +213,7 @@ impl Schema {
 
     /// The settings that have no effect in Torc, and that a node stores only with `dynamodb.lenient`: what each is
     /// called, its operation and its request.
-    pub fn lenient_settings(&self, name: &str) -> Vec<(&'static str, &'static str, Value)> {
+    pub(crate) fn lenient_settings(&self, name: &str) -> Vec<(&'static str, &'static str, Value)> {
         let mut all = Vec::new();
         if let Some(key) = self.member("SSEDescription")["KMSMasterKeyArn"].as_str() {
             let asked = json!({ "Enabled": true, "SSEType": "KMS", "KMSMasterKeyId": key });
@@ -242,7 +242,7 @@ impl Schema {
     }
 
     /// What the table had at AWS, and can't have here.
-    pub fn missing_features(&self) -> impl Iterator<Item = &'static str> {
+    pub(crate) fn missing_features(&self) -> impl Iterator<Item = &'static str> {
         let features = [
             ("replicas", !list(self.member("Replicas")).is_empty()),
             ("vector indexes", !list(self.member("VectorIndexes")).is_empty()),

@@ -23,7 +23,7 @@ use crate::session::Session;
 use crate::session::dynamodb::{named_by, refuse_index, text};
 use crate::terminal::note;
 
-pub struct Source {
+pub(crate) struct Source {
     pub(super) target: Target,
     pub(super) parts: Vec<Part>,
     /// The schema that the export has.
@@ -80,7 +80,7 @@ impl Part {
     }
 
     /// Reads the items from the start of the file.
-    pub fn reader(&self) -> Result<Reader<'_>, Failure> {
+    pub(crate) fn reader(&self) -> Result<Reader<'_>, Failure> {
         let content = match &self.content {
             Content::Path(path) => gzip::unpacked(File::open(path).map_err(|error| unreadable(&self.origin, &error))?),
             Content::Pipe(pipe) => pipe.content(),
@@ -115,7 +115,7 @@ impl Part {
 
 impl Source {
     /// The source of `torc import BUCKET [FILE] [--table FILE]`. With a schema file the bucket may be left out.
-    pub fn of_arguments(
+    pub(crate) fn of_arguments(
         first: &str,
         second: Option<&Path>,
         schema_path: Option<&Path>,
@@ -166,7 +166,7 @@ impl Source {
     }
 
     /// The source of one table in a backup of all buckets, whose settings say that the file holds `listed`.
-    pub fn of_backup(
+    pub(crate) fn of_backup(
         stem: &str,
         path: PathBuf,
         listed: Option<Sum>,

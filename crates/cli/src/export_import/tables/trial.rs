@@ -12,13 +12,13 @@ const TABLE: &str = "trial";
 const TRIED_BYTES_MAX: usize = 1 << 20;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Fit {
+pub(crate) enum Fit {
     Whole,
     /// The item does not fit the key of a global index, which leaves it out. It may be older than the index.
     TableOnly,
 }
 
-pub struct Trial<'a> {
+pub(crate) struct Trial<'a> {
     tables: InMemory,
     schema: &'a Schema,
     has_local_indexes: bool,
@@ -28,7 +28,7 @@ pub struct Trial<'a> {
 impl<'a> Trial<'a> {
     /// # Errors
     /// Why there can be no such table.
-    pub fn new(schema: &'a Schema) -> Result<Self, String> {
+    pub(crate) fn new(schema: &'a Schema) -> Result<Self, String> {
         let mut trial = Self {
             tables: InMemory::default(),
             schema,
@@ -41,7 +41,7 @@ impl<'a> Trial<'a> {
 
     /// # Errors
     /// Why the table can't have this item.
-    pub fn put(&mut self, item: &str) -> Result<Fit, String> {
+    pub(crate) fn put(&mut self, item: &str) -> Result<Fit, String> {
         if self.tried_bytes > TRIED_BYTES_MAX {
             *self = Self::new(self.schema)?;
         }

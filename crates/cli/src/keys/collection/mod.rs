@@ -12,13 +12,13 @@ use crate::failure::Failure;
 use crate::session::Session;
 use crate::terminal::{note, print_bytes, print_line};
 use pages::{Item, Kind, Pages};
-pub use target::{Mode, Target};
+pub(crate) use target::{Mode, Target};
 
 /// The JSON fields that only a string fills. A collection has them too, so that all types have one shape.
 const STRING_FIELDS: &str = r#""context":null,"siblings":[],"tombstones":0"#;
 
 /// Prints one item a line, or one JSON object. After a failure the output may be incomplete.
-pub fn print(target: &Target<'_>, session: &mut Session) -> Result<(), Failure> {
+pub(crate) fn print(target: &Target<'_>, session: &mut Session) -> Result<(), Failure> {
     // The revision is read first, so that a write on its condition replaces nothing that was not shown.
     let revision = target.revision(session)?;
     let reply = target.run(json!(["TYPE", target.key]), session)?;
@@ -73,7 +73,7 @@ fn as_json(kind: Kind, item: &Item) -> Value {
 }
 
 /// Text if the bytes are UTF-8, or else an object with their base64.
-pub fn word_as_json(word: &[u8]) -> Value {
+pub(crate) fn word_as_json(word: &[u8]) -> Value {
     match std::str::from_utf8(word) {
         Ok(text) => json!(text),
         Err(_) => json!({"base64": STANDARD.encode(word)}),

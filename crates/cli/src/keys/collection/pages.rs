@@ -21,7 +21,7 @@ const FIELD_PREFIX: &str = "\u{1}";
 const STREAM_ID_MAX: &str = "18446744073709551615-18446744073709551615";
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Kind {
+pub(crate) enum Kind {
     Hash,
     List,
     Set,
@@ -31,7 +31,7 @@ pub enum Kind {
 
 impl Kind {
     /// The kind of collection that `TYPE` calls so.
-    pub fn named(name: &str) -> Result<Self, Failure> {
+    pub(crate) fn named(name: &str) -> Result<Self, Failure> {
         match name {
             "hash" => Ok(Self::Hash),
             "list" => Ok(Self::List),
@@ -46,9 +46,9 @@ impl Kind {
 }
 
 /// A field and its value; an element or member; a member and its score; or an entry's id, fields and values.
-pub type Item = Vec<Vec<u8>>;
+pub(crate) type Item = Vec<Vec<u8>>;
 
-pub struct Pages<'a> {
+pub(crate) struct Pages<'a> {
     target: &'a Target<'a>,
     kind: Kind,
     /// Where the next page of a hash, set or stream begins; `None` before the first.
@@ -60,7 +60,7 @@ pub struct Pages<'a> {
 }
 
 impl<'a> Pages<'a> {
-    pub fn new(target: &'a Target<'a>, kind: Kind) -> Self {
+    pub(crate) fn new(target: &'a Target<'a>, kind: Kind) -> Self {
         Self {
             target,
             kind,
@@ -72,7 +72,7 @@ impl<'a> Pages<'a> {
     }
 
     /// The next page, which may be empty; `None` after the last.
-    pub fn read(&mut self, session: &mut Session) -> Result<Option<Vec<Item>>, Failure> {
+    pub(crate) fn read(&mut self, session: &mut Session) -> Result<Option<Vec<Item>>, Failure> {
         if self.has_ended {
             return Ok(None);
         }

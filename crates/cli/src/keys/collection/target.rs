@@ -9,14 +9,14 @@ use crate::session::Session;
 
 /// The mode of the collection's bucket.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Mode {
+pub(crate) enum Mode {
     Available,
     Consistent,
 }
 
 impl Mode {
     /// `None` unless the read of a string has failed because the key holds a collection. Only the message says so.
-    pub fn of_refusal(failure: &Failure) -> Option<Self> {
+    pub(crate) fn of_refusal(failure: &Failure) -> Option<Self> {
         match failure.error["error"].as_str()? {
             "not_found" if failure.message().contains("is a Redis hash") => Some(Self::Available),
             "wrong_mode" if failure.message().contains("another Redis type") => Some(Self::Consistent),
@@ -26,7 +26,7 @@ impl Mode {
 }
 
 /// A key, and how to read it.
-pub struct Target<'a> {
+pub(crate) struct Target<'a> {
     pub bucket: &'a str,
     pub key: &'a str,
     pub mode: Mode,
@@ -40,7 +40,7 @@ pub struct Target<'a> {
 
 impl Target<'_> {
     /// Runs a command that only reads, and returns its reply.
-    pub fn run(&self, command: Value, session: &mut Session) -> Result<Value, Failure> {
+    pub(crate) fn run(&self, command: Value, session: &mut Session) -> Result<Value, Failure> {
         let commands = match self.mode {
             Mode::Available => vec![json!(["TORC.QUORUM", self.quorum, "default"]), command],
             Mode::Consistent if self.is_stale => vec![json!(["READONLY"]), command],
@@ -60,7 +60,7 @@ impl Target<'_> {
     }
 
     /// The key's revision; `None` in an available bucket, or if the key is gone.
-    pub fn revision(&self, session: &mut Session) -> Result<Option<String>, Failure> {
+    pub(crate) fn revision(&self, session: &mut Session) -> Result<Option<String>, Failure> {
         if self.mode == Mode::Available {
             return Ok(None);
         }
@@ -85,10 +85,10 @@ fn refusal(error: &str) -> Failure {
     Failure::local(code, error)
 }
 
-pub fn gone() -> Failure {
+pub(crate) fn gone() -> Failure {
     Failure::local("not_found", "the key was deleted or has expired")
 }
 
-pub fn replaced() -> Failure {
+pub(crate) fn replaced() -> Failure {
     Failure::local("key_changed", "the key got another type while it was read; try again")
 }

@@ -10,7 +10,7 @@ const DEFAULT_PORT: u16 = 2379;
 const SCHEMES: [(&str, bool); 4] = [("etcd", false), ("etcds", true), ("http", false), ("https", true)];
 
 #[derive(Debug, PartialEq)]
-pub struct Address {
+pub(crate) struct Address {
     pub host_and_port: String,
     pub is_tls: bool,
     /// A user's name and password.
@@ -18,7 +18,7 @@ pub struct Address {
 }
 
 /// True if the URL is meant for an etcd.
-pub fn is_named(url: &str) -> bool {
+pub(crate) fn is_named(url: &str) -> bool {
     split_scheme(url).is_some()
 }
 
@@ -30,7 +30,7 @@ fn split_scheme(url: &str) -> Option<(bool, &str)> {
 
 impl Address {
     /// No error repeats the text, which may hold a password.
-    pub fn parse(url: &str, usual_password: Option<String>) -> Result<Self, &'static str> {
+    pub(crate) fn parse(url: &str, usual_password: Option<String>) -> Result<Self, &'static str> {
         const FORM: &str = "write etcd://HOST:PORT, or etcds://USER:PASSWORD@HOST:PORT";
         let (is_tls, rest) = split_scheme(url).ok_or(FORM)?;
         let (login, place) = rest.rsplit_once('@').unwrap_or(("", rest));

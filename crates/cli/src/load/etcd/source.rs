@@ -41,7 +41,7 @@ const PAGE_KEYS_MAX: i64 = 20_000;
 /// A longer response is dropped, and a page is then asked for again with fewer keys.
 const RESPONSE_BYTES_MAX: usize = 256 << 20;
 
-pub struct Server {
+pub(crate) struct Server {
     address: Address,
     runtime: Runtime,
     sender: SendRequest<Full<Bytes>>,
@@ -63,7 +63,7 @@ enum Failed {
 }
 
 impl Server {
-    pub fn open(args: &LoadArgs) -> Result<Self, Failure> {
+    pub(crate) fn open(args: &LoadArgs) -> Result<Self, Failure> {
         let url = args.redis.from.as_deref().unwrap_or_default();
         let address = Address::parse(url, std::env::var("ETCDCTL_PASSWORD").ok());
         let address = address.map_err(|why| Failure::local("bad_address", format!("--from: {why}")))?;
@@ -87,14 +87,14 @@ impl Server {
     }
 
     /// Like [`Self::revision_and_count`]. All keys are then read at that revision.
-    pub fn begin(&mut self) -> Result<(i64, u64), Failure> {
+    pub(crate) fn begin(&mut self) -> Result<(i64, u64), Failure> {
         let (revision, count) = self.revision_and_count()?;
         self.revision = revision;
         Ok((revision, count))
     }
 
     /// The present revision, and how many keys there are.
-    pub fn revision_and_count(&mut self) -> Result<(i64, u64), Failure> {
+    pub(crate) fn revision_and_count(&mut self) -> Result<(i64, u64), Failure> {
         let request = RangeRequest {
             count_only: true,
             ..keys_from(Bytes::from_static(b"\0"))

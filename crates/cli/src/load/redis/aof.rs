@@ -13,7 +13,7 @@ use torc_redis::{number, wire};
 use super::translation::{Effect, is, translate};
 
 /// A manifest has a line for each file, and Redis keeps only a few.
-pub const MANIFEST_BYTES_MAX: u64 = 1 << 20;
+pub(crate) const MANIFEST_BYTES_MAX: u64 = 1 << 20;
 /// The most bytes and words of a command that is held in memory. A node takes no more.
 const COMMAND_BYTES_MAX: u64 = 64 << 20;
 const WORDS_MAX: u64 = 1 << 20;
@@ -21,13 +21,13 @@ const WORDS_MAX: u64 = 1 << 20;
 const NAMING_WORDS: usize = 2;
 
 /// A command of a file or of a replication stream.
-pub struct Logged {
+pub(crate) struct Logged {
     pub words: Vec<Bytes>,
     is_too_large: bool,
 }
 
 impl Logged {
-    pub fn effect(self) -> Effect {
+    pub(crate) fn effect(self) -> Effect {
         match self.words.first() {
             _ if !self.is_too_large => translate(self.words),
             Some(name) if is(name, "publish") || is(name, "spublish") => Effect::Nothing,
@@ -37,12 +37,12 @@ impl Logged {
 }
 
 /// Why a command is [`Effect::TooLarge`].
-pub fn too_large() -> String {
+pub(crate) fn too_large() -> String {
     format!("it has more than {COMMAND_BYTES_MAX} bytes or {WORDS_MAX} words")
 }
 
 #[derive(Debug, Default, PartialEq)]
-pub struct Manifest {
+pub(crate) struct Manifest {
     base: Option<Listed>,
     increments: Vec<Listed>,
 }
@@ -55,7 +55,7 @@ struct Listed {
 
 impl Manifest {
     /// The error is a sentence about the manifest.
-    pub fn parse(text: &str) -> Result<Self, String> {
+    pub(crate) fn parse(text: &str) -> Result<Self, String> {
         let mut manifest = Self::default();
         for (number, line) in (1..).zip(text.lines().flat_map(|line| line.split('\r')).map(str::trim)) {
             if !line.is_empty() && !line.starts_with('#') {
@@ -98,12 +98,12 @@ impl Manifest {
     }
 
     /// The files, in the order in which they are loaded.
-    pub fn names(&self) -> impl Iterator<Item = &str> {
+    pub(crate) fn names(&self) -> impl Iterator<Item = &str> {
         self.base.iter().chain(&self.increments).map(|file| file.name.as_str())
     }
 
     /// True if a file of this name is newer than those that are listed, which then lack some writes.
-    pub fn is_older_than(&self, name: &str) -> bool {
+    pub(crate) fn is_older_than(&self, name: &str) -> bool {
         let newest = |listed: Option<&Listed>| listed.map_or(0, |listed| listed.sequence);
         match part(name) {
             Some(Part::Base(sequence)) => sequence > newest(self.base.as_ref()),
@@ -114,13 +114,13 @@ impl Manifest {
 }
 
 /// A file of a folder, with its sequence number.
-pub enum Part {
+pub(crate) enum Part {
     Base(u64),
     Increment(u64),
 }
 
 /// What a name such as `appendonly.aof.3.incr.aof` says of its file.
-pub fn part(name: &str) -> Option<Part> {
+pub(crate) fn part(name: &str) -> Option<Part> {
     let mut endings = name.rsplit('.');
     match (endings.next()?, endings.next()?, endings.next()?.parse().ok()?) {
         ("rdb" | "aof", "base", sequence) => Some(Part::Base(sequence)),
@@ -159,7 +159,7 @@ fn split(line: &str) -> Option<Vec<String>> {
 }
 
 /// The next command of a file, or `None` at its end.
-pub fn next_command(source: &mut impl BufRead) -> io::Result<Option<Logged>> {
+pub(crate) fn next_command(source: &mut impl BufRead) -> io::Result<Option<Logged>> {
     loop {
         match source.fill_buf()?.first() {
             None => return Ok(None),
@@ -171,7 +171,7 @@ pub fn next_command(source: &mut impl BufRead) -> io::Result<Option<Logged>> {
 }
 
 /// Reads one command to its end, even if it is too large to be held.
-pub fn read_command(source: &mut impl BufRead) -> io::Result<Logged> {
+pub(crate) fn read_command(source: &mut impl BufRead) -> io::Result<Logged> {
     let count = read_length(source, b"*")?;
     if count == 0 {
         return Err(no_command());

@@ -11,9 +11,9 @@ use torc_redis::Reply;
 
 use super::connection::{Command, Connection, ask, command, error_in};
 
-pub const PREFIX: &[u8] = b"\xfftorc-import:primary-";
+pub(crate) const PREFIX: &[u8] = b"\xfftorc-import:primary-";
 
-pub struct Claims {
+pub(crate) struct Claims {
     /// The database whose bucket has the keys.
     pub database: u64,
     /// The value of this load's keys.
@@ -25,7 +25,7 @@ pub struct Claims {
 
 impl Claims {
     /// `primaries` has the id of each primary, and whether this load follows it.
-    pub fn new<'a>(database: u64, holder: Bytes, primaries: impl Iterator<Item = (&'a str, bool)>) -> Self {
+    pub(crate) fn new<'a>(database: u64, holder: Bytes, primaries: impl Iterator<Item = (&'a str, bool)>) -> Self {
         let mut own = Vec::new();
         let mut others = Vec::new();
         for (id, is_followed) in primaries {
@@ -40,13 +40,13 @@ impl Claims {
         }
     }
 
-    pub fn count(&self) -> usize {
+    pub(crate) fn count(&self) -> usize {
         self.own.len()
     }
 
     /// Takes all claims or none. The inner error says why not. The claims of a load that is killed expire after
     /// `lifetime`, but not while another shard's load holds expiry in the bucket.
-    pub fn take(&self, lifetime: Duration, connection: &mut Connection) -> io::Result<Result<(), String>> {
+    pub(crate) fn take(&self, lifetime: Duration, connection: &mut Connection) -> io::Result<Result<(), String>> {
         for (taken, key) in self.own.iter().enumerate() {
             let mut set = self.set(key, lifetime);
             set.push("NX".into());
@@ -60,7 +60,7 @@ impl Claims {
 
     /// Fails if another load has taken a claim, as it can after the bucket was emptied. The claim is overwritten, so
     /// that the other load fails too.
-    pub fn renew(&self, lifetime: Duration, connection: &mut Connection) -> io::Result<Result<(), String>> {
+    pub(crate) fn renew(&self, lifetime: Duration, connection: &mut Connection) -> io::Result<Result<(), String>> {
         for key in &self.own {
             if let Err(why) = self.check(&ask(connection, &self.set(key, lifetime))?) {
                 return Ok(Err(why));
@@ -70,7 +70,7 @@ impl Claims {
     }
 
     /// Returns true if no load follows another primary of the cluster.
-    pub fn release(&self, connection: &mut Connection) -> io::Result<bool> {
+    pub(crate) fn release(&self, connection: &mut Connection) -> io::Result<bool> {
         ask_about("DEL", &self.own, connection)?;
         Ok(ask_about("EXISTS", &self.others, connection)? == Reply::Integer(0))
     }

@@ -22,7 +22,7 @@ const NAME_BYTES_MAX: usize = 128;
 const OF_SOURCE: u64 = u64::MAX;
 
 /// Takes the target's keys, one database after another, and then the source's.
-pub struct Comparison {
+pub(crate) struct Comparison {
     fingerprinter: Fingerprinter,
     shares: Vec<BufWriter<SpooledTempFile>>,
     /// A line for each key of the target.
@@ -34,7 +34,7 @@ pub struct Comparison {
 
 /// The keys of one database that differ.
 #[derive(Debug, PartialEq)]
-pub struct Differences {
+pub(crate) struct Differences {
     pub count: u64,
     /// One of them, escaped.
     pub example: String,
@@ -50,7 +50,7 @@ struct Entry {
 }
 
 impl Comparison {
-    pub fn new() -> Self {
+    pub(crate) fn new() -> Self {
         let file = || BufWriter::new(spooled_tempfile(SPOOL_BYTES));
         Self {
             fingerprinter: Fingerprinter::default(),
@@ -62,11 +62,11 @@ impl Comparison {
     }
 
     /// True if the target has no key, so that the source need not be read.
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.name_starts.is_empty()
     }
 
-    pub fn add_of_target(&mut self, database: u64, key: &[u8], piece: &Piece) -> io::Result<()> {
+    pub(crate) fn add_of_target(&mut self, database: u64, key: &[u8], piece: &Piece) -> io::Result<()> {
         let name_at = self.names_bytes;
         self.name_starts.entry(database).or_insert(name_at);
         let line = format!("{}\n", key[..key.len().min(NAME_BYTES_MAX)].escape_ascii());
@@ -75,7 +75,7 @@ impl Comparison {
         self.add(database, key, piece, name_at)
     }
 
-    pub fn add_of_source(&mut self, database: u64, key: &[u8], piece: &Piece) -> io::Result<()> {
+    pub(crate) fn add_of_source(&mut self, database: u64, key: &[u8], piece: &Piece) -> io::Result<()> {
         if !self.name_starts.contains_key(&database) {
             return Ok(());
         }
@@ -92,7 +92,7 @@ impl Comparison {
     }
 
     /// The keys that differ at `now_ms`, by database.
-    pub fn differences(self, now_ms: u64) -> io::Result<BTreeMap<u64, Differences>> {
+    pub(crate) fn differences(self, now_ms: u64) -> io::Result<BTreeMap<u64, Differences>> {
         let mut names = BufReader::new(self.names.into_inner()?);
         let mut found = BTreeMap::new();
         for share in self.shares {

@@ -12,13 +12,13 @@ const LZ4: u8 = 1;
 const ZSTD: u8 = 2;
 
 /// True for the first bytes of such a file. No text has a version's byte after the magic number.
-pub fn is_start(start: &[u8]) -> bool {
+pub(crate) fn is_start(start: &[u8]) -> bool {
     matches!(start.strip_prefix(MAGIC), Some([..b'\t', ..]))
 }
 
 /// The content of a file, which need not be compressed. A header of a later release fails with
 /// [`ErrorKind::Unsupported`].
-pub fn unpacked<'a>(mut source: impl Read + 'a) -> io::Result<Box<dyn Read + 'a>> {
+pub(crate) fn unpacked<'a>(mut source: impl Read + 'a) -> io::Result<Box<dyn Read + 'a>> {
     let mut header = Vec::new();
     source.by_ref().take(HEADER_BYTES).read_to_end(&mut header)?;
     if !is_start(&header) {

@@ -13,35 +13,35 @@ use torc_redis::{Reply, wire};
 
 const CONNECT_TIME_MAX: Duration = Duration::from_secs(5);
 /// As long as a replica of Redis waits for its primary.
-pub const SILENCE_MAX: Duration = Duration::from_secs(60);
+pub(crate) const SILENCE_MAX: Duration = Duration::from_secs(60);
 /// More than a node gives for DUMP, which has the longest reply that a load asks for.
 const REPLY_BYTES_MAX: u64 = 128 << 20;
 
 /// A name and its arguments.
-pub type Command = Vec<Bytes>;
+pub(crate) type Command = Vec<Bytes>;
 
-pub trait Stream: Read + Write + Send {}
+pub(crate) trait Stream: Read + Write + Send {}
 
 impl<T: Read + Write + Send> Stream for T {}
 
-pub struct Connection {
+pub(crate) struct Connection {
     pub stream: BufReader<Box<dyn Stream>>,
     /// The same socket, for its timeouts and its address.
     pub socket: TcpStream,
 }
 
-pub fn command<const N: usize>(words: [&(dyn AsRef<[u8]> + '_); N]) -> Command {
+pub(crate) fn command<const N: usize>(words: [&(dyn AsRef<[u8]> + '_); N]) -> Command {
     words.map(|word| Bytes::copy_from_slice(word.as_ref())).into()
 }
 
 /// The text of an error reply.
-pub fn error_in(reply: &Reply) -> Option<String> {
+pub(crate) fn error_in(reply: &Reply) -> Option<String> {
     let Reply::Error(text) = reply else { return None };
     Some(String::from_utf8_lossy(text).into_owned())
 }
 
 /// The number of keys in each database, as `INFO keyspace` gives it.
-pub fn key_counts_in(info: &str) -> BTreeMap<u64, u64> {
+pub(crate) fn key_counts_in(info: &str) -> BTreeMap<u64, u64> {
     let count = |line: &str| {
         let (database, rest) = line.strip_prefix("db")?.split_once(":keys=")?;
         database.parse().ok().zip(rest.split(',').next()?.parse().ok())
@@ -50,14 +50,14 @@ pub fn key_counts_in(info: &str) -> BTreeMap<u64, u64> {
 }
 
 /// True if a command that Torc has refused with this error may succeed in a moment, at this node or at another.
-pub fn is_temporary(error: &str) -> bool {
+pub(crate) fn is_temporary(error: &str) -> bool {
     ["UNKNOWN", "NOREPLICAS", "BUSY ", "TRYAGAIN", "LOADING"]
         .iter()
         .any(|code| error.starts_with(code))
 }
 
 /// Torc's reply to a command, unless it is a temporary error.
-pub fn ask(connection: &mut Connection, command: &Command) -> io::Result<Reply> {
+pub(crate) fn ask(connection: &mut Connection, command: &Command) -> io::Result<Reply> {
     let reply = connection.ask(command)?;
     error_in(&reply)
         .filter(|error| is_temporary(error))
@@ -66,7 +66,7 @@ pub fn ask(connection: &mut Connection, command: &Command) -> io::Result<Reply> 
 
 impl Connection {
     /// With `tls`, the server's certificate must name the host.
-    pub fn open(address: &str, tls: Option<Arc<ClientConfig>>) -> io::Result<Self> {
+    pub(crate) fn open(address: &str, tls: Option<Arc<ClientConfig>>) -> io::Result<Self> {
         let connect = |socket: SocketAddr| TcpStream::connect_timeout(&socket, CONNECT_TIME_MAX);
         let nowhere = Err(ErrorKind::AddrNotAvailable.into());
         let socket = address
@@ -88,7 +88,7 @@ impl Connection {
         })
     }
 
-    pub fn send<'a>(&mut self, commands: impl IntoIterator<Item = &'a Command>) -> io::Result<()> {
+    pub(crate) fn send<'a>(&mut self, commands: impl IntoIterator<Item = &'a Command>) -> io::Result<()> {
         let mut out = Vec::new();
         commands
             .into_iter()
@@ -98,7 +98,7 @@ impl Connection {
     }
 
     /// Sends a pipeline, and reads a reply for each of its commands.
-    pub fn ask_all(&mut self, commands: &[Command]) -> io::Result<Vec<Reply>> {
+    pub(crate) fn ask_all(&mut self, commands: &[Command]) -> io::Result<Vec<Reply>> {
         self.send(commands)?;
         commands
             .iter()
@@ -106,7 +106,7 @@ impl Connection {
             .collect()
     }
 
-    pub fn ask(&mut self, command: &Command) -> io::Result<Reply> {
+    pub(crate) fn ask(&mut self, command: &Command) -> io::Result<Reply> {
         self.send([command])?;
         wire::read_reply_within(&mut self.stream, REPLY_BYTES_MAX)
     }

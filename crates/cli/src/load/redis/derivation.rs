@@ -7,7 +7,7 @@ use torc_redis::number;
 use super::translation::{Command, Read, is};
 
 /// The commands with the same effect; `None` if the write is malformed, or a read has failed.
-pub fn derive(words: &[Bytes], read: Read) -> Option<Vec<Command>> {
+pub(crate) fn derive(words: &[Bytes], read: Read) -> Option<Vec<Command>> {
     let [name, key, second, rest @ ..] = words else {
         return None;
     };

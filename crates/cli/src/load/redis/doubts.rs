@@ -7,27 +7,27 @@ use std::rc::Rc;
 use bytes::Bytes;
 
 /// Names the write from which a doubt stems, and says why its result is open.
-pub type Cause = Rc<str>;
+pub(crate) type Cause = Rc<str>;
 
 /// The causes, by database and key.
 #[derive(Default)]
-pub struct Doubts(BTreeMap<(u64, Bytes), Cause>);
+pub(crate) struct Doubts(BTreeMap<(u64, Bytes), Cause>);
 
 impl Doubts {
-    pub fn count(&self) -> usize {
+    pub(crate) fn count(&self) -> usize {
         self.0.len()
     }
 
-    pub fn keys(&self) -> impl Iterator<Item = &(u64, Bytes)> {
+    pub(crate) fn keys(&self) -> impl Iterator<Item = &(u64, Bytes)> {
         self.0.keys()
     }
 
-    pub fn of(&self, database: u64, key: &Bytes) -> Option<Cause> {
+    pub(crate) fn of(&self, database: u64, key: &Bytes) -> Option<Cause> {
         self.0.get(&(database, key.clone())).cloned()
     }
 
     /// Makes a key doubtful or, with `None`, certain.
-    pub fn set(&mut self, database: u64, key: &Bytes, cause: Option<Cause>) {
+    pub(crate) fn set(&mut self, database: u64, key: &Bytes, cause: Option<Cause>) {
         match cause {
             Some(cause) => self.0.insert((database, key.clone()), cause),
             None => self.0.remove(&(database, key.clone())),
@@ -35,19 +35,19 @@ impl Doubts {
     }
 
     /// Makes all of these keys doubtful if one is.
-    pub fn share(&mut self, database: u64, keys: &[Bytes]) {
+    pub(crate) fn share(&mut self, database: u64, keys: &[Bytes]) {
         if let Some(cause) = self.of_any(database, keys) {
             keys.iter().for_each(|key| self.set(database, key, Some(cause.clone())));
         }
     }
 
     /// True if one of a command's keys is doubtful.
-    pub fn concern(&self, database: u64, words: &[Bytes]) -> bool {
+    pub(crate) fn concern(&self, database: u64, words: &[Bytes]) -> bool {
         name_and_keys(words).is_some_and(|(_, keys)| self.of_any(database, &keys).is_some())
     }
 
     /// Follows a command that has had an effect at the source.
-    pub fn on_write(&mut self, database: u64, words: &[Bytes]) {
+    pub(crate) fn on_write(&mut self, database: u64, words: &[Bytes]) {
         if self.0.is_empty() {
             return;
         }

@@ -26,7 +26,7 @@ const REPLACE: &str = "--replace deletes the target's keys first";
 const MERGE: &str = "--merge keeps them, and adds only the keys that the target lacks";
 
 /// The part of the target that a load makes equal to its source.
-pub struct Scope {
+pub(crate) struct Scope {
     databases: BTreeSet<u64>,
     /// The slots of a source that is one shard of a cluster, in order.
     slots: Option<Vec<RangeInclusive<u16>>>,
@@ -34,7 +34,7 @@ pub struct Scope {
 
 impl Scope {
     /// `of_source` are the databases in which the source has keys. Fails if the user may not load them.
-    pub fn find(
+    pub(crate) fn find(
         of_source: &BTreeSet<u64>,
         slots: Option<Vec<RangeInclusive<u16>>>,
         target: &mut Target,
@@ -86,12 +86,12 @@ impl Scope {
         Ok(())
     }
 
-    pub fn databases(&self) -> impl Iterator<Item = u64> {
+    pub(crate) fn databases(&self) -> impl Iterator<Item = u64> {
         self.databases.iter().copied()
     }
 
     /// Fails if the scope has a key. Writes that follow a snapshot are right only without one.
-    pub fn check_empty(&self, may_merge: bool, target: &mut Target) -> Result<(), Failure> {
+    pub(crate) fn check_empty(&self, may_merge: bool, target: &mut Target) -> Result<(), Failure> {
         let places = BTreeMap::from_iter(self.databases.iter().map(|number| (*number, target.name_of(*number))));
         let found = self.each_piece(target, |database, key, _| {
             let why = format!(
@@ -111,7 +111,7 @@ impl Scope {
     }
 
     /// Begins a comparison with the scope's keys. Also returns how many keys lie in other slots.
-    pub fn read(&self, target: &mut Target) -> Result<(Comparison, u64), Failure> {
+    pub(crate) fn read(&self, target: &mut Target) -> Result<(Comparison, u64), Failure> {
         let mut comparison = Comparison::new();
         let mut progress = ProgressMeter::new("compared", None);
         let outside = self.each_piece(target, |database, key, piece| {
@@ -123,7 +123,7 @@ impl Scope {
     }
 
     /// With `--replace`, deletes the scope's keys.
-    pub fn empty_if_asked(&self, target: &mut Target) -> Result<(), Failure> {
+    pub(crate) fn empty_if_asked(&self, target: &mut Target) -> Result<(), Failure> {
         // The buckets of a rehearsal begin empty.
         if target.existing != Existing::Replace || target.rehearsal.is_some() {
             return Ok(());
@@ -207,7 +207,7 @@ fn exported(page: &Reply) -> Option<(Option<Bytes>, Pieces)> {
 }
 
 /// Adds the keys of a source's snapshot to the comparison.
-pub fn compare(snapshot: impl Read, name: &str, comparison: &mut Comparison) -> Result<(), Failure> {
+pub(crate) fn compare(snapshot: impl Read, name: &str, comparison: &mut Comparison) -> Result<(), Failure> {
     let mut written = Ok(());
     let read = rdb::read_base(snapshot, 0, &mut |found| {
         if let Found::Key { database, key, piece } = found
@@ -222,7 +222,7 @@ pub fn compare(snapshot: impl Read, name: &str, comparison: &mut Comparison) -> 
 }
 
 /// [`compare`] for a snapshot that comes only once. Returns a temporary copy of it.
-pub fn compare_and_keep(
+pub(crate) fn compare_and_keep(
     snapshot: impl Read,
     name: &str,
     comparison: &mut Comparison,
@@ -257,7 +257,7 @@ impl<R: Read, W: Write> Read for Copying<R, W> {
 }
 
 /// Fails if the comparison shows a key that the load would leave different.
-pub fn check_equal(comparison: Comparison, target: &Target) -> Result<(), Failure> {
+pub(crate) fn check_equal(comparison: Comparison, target: &Target) -> Result<(), Failure> {
     let differences = comparison.differences(now_ms()).map_err(no_space)?;
     if differences.is_empty() {
         return Ok(());

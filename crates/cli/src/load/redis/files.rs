@@ -34,7 +34,7 @@ const MAGIC_BYTES: u64 = 9;
 /// The note in a snapshot with which the single append-only file of Redis 6 begins.
 const PREAMBLE: &[u8] = b"\xfa\x0caof-preamble\xc0\x01";
 
-pub enum Saved {
+pub(crate) enum Saved {
     Snapshot(Rereadable),
     /// In the order in which they are loaded.
     AppendOnly(Vec<Rereadable>),
@@ -42,7 +42,7 @@ pub enum Saved {
 
 /// What the files hold.
 #[derive(Default)]
-pub struct Contents {
+pub(crate) struct Contents {
     pub databases: BTreeSet<u64>,
     pub keys: u64,
     /// Writes follow the keys, or stand between them.
@@ -80,7 +80,7 @@ impl Contents {
 }
 
 /// The manifest that `path` is, or that lies in that folder or in its `appendonlydir`.
-pub fn manifest_at(path: &Path) -> Result<Option<PathBuf>, Failure> {
+pub(crate) fn manifest_at(path: &Path) -> Result<Option<PathBuf>, Failure> {
     let is_manifest = |path: &Path| name_in(path).ends_with(".manifest") && !name_in(path).starts_with("temp-");
     if !path.is_dir() {
         return Ok(name_in(path).ends_with(".aof.manifest").then(|| path.to_owned()));
@@ -128,7 +128,7 @@ fn refused(path: &Path, why: &str) -> Failure {
 }
 
 impl Saved {
-    pub fn of_manifest(path: &Path) -> Result<Self, Failure> {
+    pub(crate) fn of_manifest(path: &Path) -> Result<Self, Failure> {
         let file = Rereadable::open(Some(path))?;
         let text = io::read_to_string(Text::new(file.content(), None).take(MANIFEST_BYTES_MAX + 1));
         let manifest = match text.map_err(|error| error.to_string()) {
@@ -158,13 +158,13 @@ impl Saved {
     }
 
     /// True if a file that begins with these bytes is one of Redis's.
-    pub fn is_start(start: &[u8]) -> bool {
+    pub(crate) fn is_start(start: &[u8]) -> bool {
         let commands: [&[u8]; 3] = [b"*2\r\n$6\r\nSELECT\r\n", b"*3\r\n$8\r\nFUNCTION\r\n", b"#TS:"];
         is_snapshot(start) || commands.iter().any(|first| start.starts_with(first))
     }
 
     /// A single file, of which `is_start` holds. Commands alone don't show whether they are all, so the name decides.
-    pub fn of_file(path: &Path, file: Rereadable, start: &[u8]) -> Result<Self, Failure> {
+    pub(crate) fn of_file(path: &Path, file: Rereadable, start: &[u8]) -> Result<Self, Failure> {
         let name = name_in(path);
         // Redis 7 takes the log of Redis 6 as its base, under the old name.
         let has_manifest = gzip::found(path.with_file_name(format!("{name}.manifest"))).exists();
@@ -182,7 +182,7 @@ impl Saved {
     }
 
     /// Reads all, and fails if a file is damaged.
-    pub fn check(&self, args: &RedisArgs) -> Result<Contents, Failure> {
+    pub(crate) fn check(&self, args: &RedisArgs) -> Result<Contents, Failure> {
         let mut contents = Contents::default();
         let mut progress = ProgressMeter::new("checked", None);
         let mut written = Contents::default();
@@ -241,7 +241,7 @@ impl Saved {
     }
 
     /// Loads what `check` has accepted. `keys` is how many it has counted.
-    pub fn load(&self, keys: u64, target: &mut Target, report: &mut Report) -> Result<(), Failure> {
+    pub(crate) fn load(&self, keys: u64, target: &mut Target, report: &mut Report) -> Result<(), Failure> {
         let verb = if target.rehearsal.is_some() { "tried" } else { "loaded" };
         let mut progress = ProgressMeter::new(verb, Some(keys));
         let files = match self {
@@ -274,7 +274,7 @@ fn is_snapshot(start: &[u8]) -> bool {
 }
 
 /// Whether a file begins with a snapshot, and its content.
-pub fn open(file: &Rereadable) -> Result<(bool, impl BufRead), Failure> {
+pub(crate) fn open(file: &Rereadable) -> Result<(bool, impl BufRead), Failure> {
     let mut content = compression::unpacked(file.content()).map_err(|error| match error.kind() {
         ErrorKind::Unsupported => Failure::local("unsupported", format!("{}: {error}", file.name)),
         _ => damaged(file, &error.to_string()),

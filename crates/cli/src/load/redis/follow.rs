@@ -32,7 +32,7 @@ const FETCHED_KEYS_MAX: usize = 1_000;
 const FETCHED_BYTES: usize = 32 << 20;
 
 /// The stream of one server.
-pub struct Shard {
+pub(crate) struct Shard {
     replica: Replica,
     /// The database that the stream has selected.
     database: u64,
@@ -55,7 +55,7 @@ enum State {
 }
 
 impl Shard {
-    pub fn new(replica: Replica, database: u64) -> Self {
+    pub(crate) fn new(replica: Replica, database: u64) -> Self {
         Self {
             replica,
             database,
@@ -78,7 +78,7 @@ impl Shard {
 
 /// Ends after a signal, once all is applied that the servers had written by then. `shards` are in the order of
 /// `servers`.
-pub fn run(servers: &mut Servers, mut shards: Vec<Shard>, mut replay: Replay) -> Result<(), Failure> {
+pub(crate) fn run(servers: &mut Servers, mut shards: Vec<Shard>, mut replay: Replay) -> Result<(), Failure> {
     let must_stop = catch_signals();
     let loaded = format!("{} keys are loaded; following {}", replay.report.keys, servers.name());
     replay.report.say(&loaded);

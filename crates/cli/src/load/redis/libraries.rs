@@ -17,7 +17,7 @@ use crate::failure::Failure;
 const REMEMBERED_MAX: usize = 1 << 16;
 
 #[derive(Default)]
-pub struct Libraries {
+pub(crate) struct Libraries {
     /// The databases that take them, from the first library on, each with its FUNCTION DUMP from before that.
     databases: Vec<(u64, Bytes)>,
     /// The hashes of the libraries that snapshots have had. Each shard of a cluster has its own copy.
@@ -32,7 +32,7 @@ impl Libraries {
 }
 
 /// Loads a library of a snapshot. Only `--replace` replaces one of the same name.
-pub fn import(piece: &Piece, target: &mut Target, report: &mut Report) -> Result<(), Failure> {
+pub(crate) fn import(piece: &Piece, target: &mut Target, report: &mut Report) -> Result<(), Failure> {
     let text = piece.library_text().cloned().unwrap_or_default();
     if !target.libraries.remember(&text) {
         return Ok(());
@@ -57,7 +57,7 @@ pub fn import(piece: &Piece, target: &mut Target, report: &mut Report) -> Result
 }
 
 /// Without a flag, fails if one of these databases has another library under the name of this one.
-pub fn check(text: &Bytes, databases: impl Iterator<Item = u64>, target: &mut Target) -> Result<(), Failure> {
+pub(crate) fn check(text: &Bytes, databases: impl Iterator<Item = u64>, target: &mut Target) -> Result<(), Failure> {
     if target.existing != Existing::Compare {
         return Ok(());
     }
@@ -94,7 +94,7 @@ fn first_line(text: &[u8]) -> &[u8] {
 }
 
 /// Runs a FUNCTION command that may be repeated. Returns the error with which a bucket has refused it.
-pub fn change(words: &Command, target: &mut Target, report: &mut Report) -> Result<Option<String>, Failure> {
+pub(crate) fn change(words: &Command, target: &mut Target, report: &mut Report) -> Result<Option<String>, Failure> {
     if is_removal(words) && target.libraries.databases.is_empty() {
         return Ok(None);
     }
@@ -130,7 +130,7 @@ fn is_flush(words: &Command) -> bool {
 }
 
 /// True for a FUNCTION command after which a library may be gone.
-pub fn may_remove(words: &Command) -> bool {
+pub(crate) fn may_remove(words: &Command) -> bool {
     is_removal(words) || is_flush(words)
 }
 

@@ -52,7 +52,7 @@ const INCOMPLETE: &str = "the copy is incomplete; begin again with --replace";
 
 /// The options for data from Redis.
 #[derive(Debug, Args)]
-pub struct RedisArgs {
+pub(crate) struct RedisArgs {
     /// Copy a running server, or all primaries of its cluster: `redis://[USER:PASSWORD@]HOST[:PORT]`, or `rediss://`
     /// for TLS. REDISCLI_AUTH may hold the password. `etcd://` and `etcds://` name an etcd, and ETCDCTL_PASSWORD may
     /// hold its password
@@ -85,12 +85,12 @@ pub struct RedisArgs {
 }
 
 impl RedisArgs {
-    pub fn is_given(&self) -> bool {
+    pub(crate) fn is_given(&self) -> bool {
         self.database.is_some() || self.redis_addr.is_some() || self.keep_going || self.replace || self.merge
     }
 
     /// True if some option is given that only a running Redis has a use for.
-    pub fn needs_server(&self) -> bool {
+    pub(crate) fn needs_server(&self) -> bool {
         self.one_shard || self.follow
     }
 

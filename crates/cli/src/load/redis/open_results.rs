@@ -10,7 +10,7 @@ use super::translation::{Command, Read, is};
 
 /// A key to which a write may give another value than at the source.
 #[derive(Debug, PartialEq)]
-pub struct Open {
+pub(crate) struct Open {
     pub key: Bytes,
     pub why: &'static str,
     /// Torc can't run the write at all.
@@ -18,7 +18,7 @@ pub struct Open {
 }
 
 /// Call this before the write is applied. If a read fails, the result counts as open.
-pub fn examine(words: &[Bytes], read: Read) -> Option<Open> {
+pub(crate) fn examine(words: &[Bytes], read: Read) -> Option<Open> {
     let name = words.first()?;
     if is(name, "sort") {
         sort(words, read)

@@ -15,7 +15,7 @@ use super::snapshot::now_ms;
 use super::translation::is;
 
 /// The memory for keys that later writes may depend on. Beyond it, each write is tried on an empty bucket.
-pub const KEPT_BYTES_MAX: usize = 512 << 20;
+pub(crate) const KEPT_BYTES_MAX: usize = 512 << 20;
 /// The memory for keys that no later write depends on.
 const UNUSED_BYTES_MAX: usize = 4 << 20;
 /// The kept records are measured whenever so much has been written.
@@ -25,7 +25,7 @@ const RECORD_BYTES: usize = 128;
 /// No node's Redis port reads a longer word.
 const WORD_BYTES_MAX: usize = VALUE_BYTES_MAX_MAX as usize + (1 << 20);
 
-pub struct Rehearsal {
+pub(crate) struct Rehearsal {
     buckets: BTreeMap<u64, Memory>,
     /// For each bucket that refuses writes at a size limit: how many bytes the snapshot's further keys may have.
     pub room_bytes: BTreeMap<u64, u64>,
@@ -39,7 +39,7 @@ pub struct Rehearsal {
 }
 
 impl Rehearsal {
-    pub fn new(follows: bool) -> Self {
+    pub(crate) fn new(follows: bool) -> Self {
         Self {
             buckets: BTreeMap::new(),
             room_bytes: BTreeMap::new(),
@@ -50,12 +50,12 @@ impl Rehearsal {
         }
     }
 
-    pub fn has(&self, database: u64) -> bool {
+    pub(crate) fn has(&self, database: u64) -> bool {
         self.buckets.contains_key(&database)
     }
 
     /// Gives a database an empty bucket.
-    pub fn add(&mut self, database: u64, value_bytes_max: u32) {
+    pub(crate) fn add(&mut self, database: u64, value_bytes_max: u32) {
         let mut bucket = Memory::new(Some(Rc::clone(&self.lua)));
         bucket.context.value_bytes_max = value_bytes_max;
         bucket.context.wall_ms = now_ms();
@@ -67,7 +67,7 @@ impl Rehearsal {
     }
 
     /// Runs a command in a bucket that was added.
-    pub fn run(&mut self, database: u64, words: &Command) -> Reply {
+    pub(crate) fn run(&mut self, database: u64, words: &Command) -> Reply {
         if let Some(long) = words.iter().find(|word| word.len() > WORD_BYTES_MAX) {
             let bytes = long.len();
             return Reply::error(format!(

@@ -26,7 +26,7 @@ use super::translation::{Effect, Read, Transfer, is};
 use super::{aof, claims, derivation, libraries, open_results};
 use crate::failure::Failure;
 
-pub const KEEP_GOING: &str = "--keep-going leaves such writes out";
+pub(crate) const KEEP_GOING: &str = "--keep-going leaves such writes out";
 
 const BATCH_COMMANDS: usize = 500;
 const BATCH_BYTES: usize = 1 << 20;
@@ -52,7 +52,7 @@ const MISMATCHES: [&str; 6] = [
 /// Numbers the batches of all replays, since they share the marker key.
 static BATCHES: AtomicU64 = AtomicU64::new(0);
 
-pub struct Replay<'a> {
+pub(crate) struct Replay<'a> {
     pub target: &'a mut Target,
     pub report: &'a mut Report,
     /// The database that the batch is for.
@@ -66,14 +66,14 @@ pub struct Replay<'a> {
 }
 
 /// A write's name in messages: the command and its key, without values.
-pub fn name_of(words: &[Bytes]) -> Vec<u8> {
+pub(crate) fn name_of(words: &[Bytes]) -> Vec<u8> {
     let mut name = words[..words.len().min(2)].join(&b' ');
     name.truncate(NAME_BYTES_MAX);
     name
 }
 
 impl<'a> Replay<'a> {
-    pub fn new(target: &'a mut Target, report: &'a mut Report) -> Self {
+    pub(crate) fn new(target: &'a mut Target, report: &'a mut Report) -> Self {
         Self {
             target,
             report,
@@ -87,7 +87,7 @@ impl<'a> Replay<'a> {
     }
 
     /// Applies an effect, or adds it to the batch.
-    pub fn take(&mut self, effect: Effect) -> Result<(), Failure> {
+    pub(crate) fn take(&mut self, effect: Effect) -> Result<(), Failure> {
         let is_wanted = self.target.wants(self.database);
         match effect {
             Effect::BeginTransaction => self.is_in_transaction = true,
@@ -125,7 +125,7 @@ impl<'a> Replay<'a> {
     }
 
     /// Applies the FLUSHDB or FLUSHALL of one shard of a cluster, which has these slots.
-    pub fn empty_slots(&mut self, flush: &Effect, slots: &[RangeInclusive<u16>]) -> Result<(), Failure> {
+    pub(crate) fn empty_slots(&mut self, flush: &Effect, slots: &[RangeInclusive<u16>]) -> Result<(), Failure> {
         for database in self.emptied_by(flush)? {
             let mut cursor = Bytes::from("0");
             loop {
@@ -217,7 +217,7 @@ impl<'a> Replay<'a> {
         self.turn_to(before)
     }
 
-    pub fn turn_to(&mut self, database: u64) -> Result<(), Failure> {
+    pub(crate) fn turn_to(&mut self, database: u64) -> Result<(), Failure> {
         if database != self.database {
             self.flush()?;
             self.database = database;
@@ -285,7 +285,7 @@ impl<'a> Replay<'a> {
     }
 
     /// Gives a doubtful key what the source had in it at this point of its stream.
-    pub fn settle(&mut self, state: KeyState) -> Result<(), Failure> {
+    pub(crate) fn settle(&mut self, state: KeyState) -> Result<(), Failure> {
         let KeyState { database, key, .. } = state;
         if self.doubts.of(database, &key).is_none() {
             return Ok(());
@@ -305,7 +305,7 @@ impl<'a> Replay<'a> {
     }
 
     /// Deletes a doubtful key, and counts it as left out unless it has expired anyway.
-    pub fn give_up(&mut self, database: u64, key: &Bytes, advice: &str) -> Result<(), Failure> {
+    pub(crate) fn give_up(&mut self, database: u64, key: &Bytes, advice: &str) -> Result<(), Failure> {
         self.flush()?;
         let expiry = self.target.ask(database, &command([&"PEXPIRETIME", key]))?;
         let has_expired = matches!(expiry, Reply::Integer(ms @ 0..) if ms as u64 <= now_ms());
@@ -316,7 +316,7 @@ impl<'a> Replay<'a> {
     }
 
     /// Applies the last writes of a file. Nobody can be asked about the keys that are still doubtful.
-    pub fn finish(&mut self) -> Result<(), Failure> {
+    pub(crate) fn finish(&mut self) -> Result<(), Failure> {
         for (database, key) in Vec::from_iter(self.doubts.keys().cloned()) {
             let advice = "let the server write its keys anew (BGREWRITEAOF or BGSAVE), and load those files";
             self.give_up(database, &key, advice)?;
@@ -333,12 +333,12 @@ impl<'a> Replay<'a> {
         self.batch.push(words);
     }
 
-    pub fn is_full(&self) -> bool {
+    pub(crate) fn is_full(&self) -> bool {
         self.batch.len() >= BATCH_COMMANDS || self.bytes >= BATCH_BYTES
     }
 
     /// Applies the batch.
-    pub fn flush(&mut self) -> Result<(), Failure> {
+    pub(crate) fn flush(&mut self) -> Result<(), Failure> {
         self.bytes = 0;
         let batch = std::mem::take(&mut self.batch);
         self.apply(batch)

@@ -16,7 +16,7 @@ const REASONS_MAX: usize = 100;
 const NAME_BYTES_MAX: usize = 128;
 
 #[derive(Default)]
-pub struct Report {
+pub(crate) struct Report {
     pub keys: u64,
     pub libraries: u64,
     pub expired: u64,
@@ -31,7 +31,7 @@ pub struct Report {
 }
 
 impl Report {
-    pub fn new(session: &Session) -> Self {
+    pub(crate) fn new(session: &Session) -> Self {
         Self {
             is_json: session.json,
             ..Self::default()
@@ -39,7 +39,7 @@ impl Report {
     }
 
     /// Notes that a key, a library or a write is missing in the copy.
-    pub fn leave_out(&mut self, name: &[u8], why: &str) {
+    pub(crate) fn leave_out(&mut self, name: &[u8], why: &str) {
         let name = name[..name.len().min(NAME_BYTES_MAX)].escape_ascii().to_string();
         let has_room = self.left_out.len() < REASONS_MAX || self.left_out.contains_key(why);
         let reason = if has_room { why } else { "other reasons" };
@@ -52,26 +52,26 @@ impl Report {
     }
 
     /// Says, once, something that the user should know and that is no failure.
-    pub fn note(&mut self, text: String) {
+    pub(crate) fn note(&mut self, text: String) {
         if self.notes.len() < REASONS_MAX && !self.notes.contains(&text) {
             self.say(&format!("note: {}", one_line(&text)));
             self.notes.push(text);
         }
     }
 
-    pub fn left_out(&self) -> u64 {
+    pub(crate) fn left_out(&self) -> u64 {
         self.left_out.values().map(|(count, _)| count).sum()
     }
 
     /// A line for whoever watches.
-    pub fn say(&self, text: &str) {
+    pub(crate) fn say(&self, text: &str) {
         if !self.is_json {
             note(text);
         }
     }
 
     /// Prints the counts. It is a failure if anything was left out.
-    pub fn finish(self, is_check: bool, session: &Session) -> Result<(), Failure> {
+    pub(crate) fn finish(self, is_check: bool, session: &Session) -> Result<(), Failure> {
         let reasons = self.left_out.iter();
         let reasons = reasons.map(|(why, (count, names))| json!({"why": why, "count": count, "names": names}));
         let mut summary = json!({

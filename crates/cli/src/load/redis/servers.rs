@@ -14,7 +14,7 @@ use crate::failure::Failure;
 const UNREACHABLE_PRIMARY: &str = "all primaries of a cluster are copied, at the addresses that it announces; to reach \
                                    them in another way, run one load with --one-shard for each";
 
-pub struct Servers {
+pub(crate) struct Servers {
     pub all: Vec<Source>,
     /// Set for a cluster.
     topology: Option<Topology>,
@@ -25,7 +25,7 @@ pub struct Servers {
 }
 
 /// The failure for a cluster whose slots are changing their owner.
-pub fn slots_move(name: &str) -> Failure {
+pub(crate) fn slots_move(name: &str) -> Failure {
     let why = format!(
         "{name} shows that slots of its cluster migrate, or have a new primary; a copy needs a cluster that is neither \
          resharded nor failing over"
@@ -42,7 +42,7 @@ fn slots_left(name: &str, topology: &Topology, copied: usize) -> String {
 }
 
 impl Servers {
-    pub fn open(args: &RedisArgs) -> Result<Self, Failure> {
+    pub(crate) fn open(args: &RedisArgs) -> Result<Self, Failure> {
         let mut seed = Source::open(args)?;
         let topology = if seed.is_cluster()? {
             Some(seed.topology()?)
@@ -84,7 +84,7 @@ impl Servers {
         Ok(servers)
     }
 
-    pub fn name(&self) -> String {
+    pub(crate) fn name(&self) -> String {
         match &self.all[..] {
             [only] => only.name.clone(),
             all => format!("the {} primaries of the cluster", all.len()),
@@ -92,30 +92,30 @@ impl Servers {
     }
 
     /// The slots of a primary; `None` for a server that is no cluster.
-    pub fn slots(&self, index: usize) -> Option<&[RangeInclusive<u16>]> {
+    pub(crate) fn slots(&self, index: usize) -> Option<&[RangeInclusive<u16>]> {
         Some(&self.topology.as_ref()?.primaries[self.first + index].slots)
     }
 
     /// The id of each primary of a cluster, and whether it is copied.
-    pub fn primaries(&self) -> impl Iterator<Item = (&str, bool)> {
+    pub(crate) fn primaries(&self) -> impl Iterator<Item = (&str, bool)> {
         let copied = self.first..self.first + self.all.len();
         let primaries = self.topology.iter().flat_map(|topology| &topology.primaries);
         (primaries.enumerate()).map(move |(at, primary)| (primary.id.as_str(), copied.contains(&at)))
     }
 
     /// True for a cluster with several primaries, also if only one of them is copied.
-    pub fn is_sharded(&self) -> bool {
+    pub(crate) fn is_sharded(&self) -> bool {
         (self.topology.as_ref()).is_some_and(|topology| topology.primaries.len() > 1)
     }
 
     /// True if the cluster has primaries that are not copied.
-    pub fn is_partial(&self) -> bool {
+    pub(crate) fn is_partial(&self) -> bool {
         self.is_sharded() && self.all.len() == 1
     }
 
     /// Fails unless every primary still gives each slot to its first owner. All are asked, because one that is cut off
     /// does not know that it was replaced.
-    pub fn check_slots(&mut self) -> Result<(), Failure> {
+    pub(crate) fn check_slots(&mut self) -> Result<(), Failure> {
         let Some(first) = &self.topology else { return Ok(()) };
         for source in &mut self.all {
             let now = source.topology()?;
@@ -127,7 +127,7 @@ impl Servers {
     }
 
     /// The number of keys in each database.
-    pub fn key_counts(&mut self) -> Result<BTreeMap<u64, u64>, Failure> {
+    pub(crate) fn key_counts(&mut self) -> Result<BTreeMap<u64, u64>, Failure> {
         let mut sums = BTreeMap::<u64, u64>::new();
         for source in &mut self.all {
             for (database, count) in source.key_counts()? {
@@ -139,7 +139,7 @@ impl Servers {
     }
 
     /// Asks all servers for a snapshot at once, since each may take minutes before it sends one.
-    pub fn replicate(&self) -> Result<Vec<Replica>, Failure> {
+    pub(crate) fn replicate(&self) -> Result<Vec<Replica>, Failure> {
         let count = self.all.len();
         std::thread::scope(|scope| {
             let threads = self.all.iter().map(|source| {

@@ -9,11 +9,11 @@ use torc_txn::slots::SLOTS;
 use super::topology::Topology;
 
 /// Where a node of a cluster keeps its `CLUSTER NODES`, beside its RDB file.
-pub const NODES_FILE: &str = "nodes.conf";
+pub(crate) const NODES_FILE: &str = "nodes.conf";
 
 /// The slots that the node's [`NODES_FILE`] gives to its shard. `None` without such a file, or if that is another
 /// shard's, so that it lacks some of the `filled` slots.
-pub fn owned_slots(snapshot: &Path, filled: &BTreeSet<u16>) -> Option<Vec<RangeInclusive<u16>>> {
+pub(crate) fn owned_slots(snapshot: &Path, filled: &BTreeSet<u16>) -> Option<Vec<RangeInclusive<u16>>> {
     let text = std::fs::read_to_string(snapshot.with_file_name(NODES_FILE)).ok()?;
     let nodes = Vec::from_iter(text.lines().filter(|line| !line.starts_with("vars ")));
     let mut topology = Topology::parse(&nodes.join("\n"))?;
@@ -23,13 +23,13 @@ pub fn owned_slots(snapshot: &Path, filled: &BTreeSet<u16>) -> Option<Vec<RangeI
 }
 
 /// True if a node of a cluster has its [`NODES_FILE`] in or above the append-only folder of this path.
-pub fn is_in_a_node(log: &Path) -> bool {
+pub(crate) fn is_in_a_node(log: &Path) -> bool {
     log.ancestors().take(3).any(|folder| folder.join(NODES_FILE).exists())
 }
 
 /// True if these slots leave a gap that the keys of a whole server would leave less than once in 10,000 times. A file
 /// from before Redis 7.4 or Valkey 8 shows in no other way that it is a shard's.
-pub fn leave_a_shards_gap(filled: &BTreeSet<u16>) -> bool {
+pub(crate) fn leave_a_shards_gap(filled: &BTreeSet<u16>) -> bool {
     let next = filled
         .iter()
         .skip(1)
@@ -41,7 +41,7 @@ pub fn leave_a_shards_gap(filled: &BTreeSet<u16>) -> bool {
 }
 
 /// The same slots as ranges.
-pub fn ranges_of(slots: &BTreeSet<u16>) -> Vec<RangeInclusive<u16>> {
+pub(crate) fn ranges_of(slots: &BTreeSet<u16>) -> Vec<RangeInclusive<u16>> {
     let slots = Vec::from_iter(slots.iter().copied());
     let runs = slots.chunk_by(|one, next| one + 1 == *next);
     runs.map(|run| run[0]..=run[run.len() - 1]).collect()

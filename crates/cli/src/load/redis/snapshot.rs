@@ -57,13 +57,13 @@ impl From<Damage> for Stop {
     }
 }
 
-pub fn damaged(name: &str, damage: &Damage) -> Failure {
+pub(crate) fn damaged(name: &str, damage: &Damage) -> Failure {
     let error = if damage.is_too_new { "unsupported" } else { "damaged" };
     Failure::local(error, format!("{name} can't be read {damage}"))
 }
 
 /// Loads a snapshot. Returns the database that is selected at the start of the writes that follow it.
-pub fn load(
+pub(crate) fn load(
     source: impl Read,
     name: &str,
     target: &mut Target,
@@ -115,7 +115,7 @@ pub fn load(
     }
 }
 
-pub fn now_ms() -> u64 {
+pub(crate) fn now_ms() -> u64 {
     SystemTime::now()
         .duration_since(UNIX_EPOCH)
         .unwrap_or_default()

@@ -30,7 +30,7 @@ const ACKNOWLEDGE_EVERY: Duration = Duration::from_secs(1);
 /// A snapshot whose length is not known begins with `$EOF:` and a random mark of this length, and ends with that mark.
 const MARK_BYTES: usize = 40;
 
-pub struct Source {
+pub(crate) struct Source {
     /// The server's name for messages, without the password.
     pub name: String,
     origin: Origin,
@@ -40,13 +40,13 @@ pub struct Source {
 
 /// All that it takes to connect to a server.
 #[derive(Clone)]
-pub struct Origin {
+pub(crate) struct Origin {
     address: Address,
     tls: Option<Arc<ClientConfig>>,
 }
 
 /// How far a server has come.
-pub struct Position {
+pub(crate) struct Position {
     /// How many bytes of writes it has produced for replicas.
     pub offset: u64,
     /// It is a replica, and has no link to its primary.
@@ -54,7 +54,7 @@ pub struct Position {
 }
 
 /// What a key held at one point of a server's stream.
-pub struct KeyState {
+pub(crate) struct KeyState {
     pub offset: u64,
     pub database: u64,
     pub key: Bytes,
@@ -71,7 +71,7 @@ struct Address {
     login: Option<Command>,
 }
 
-pub struct Replica {
+pub(crate) struct Replica {
     /// The snapshot, and then the writes.
     pub stream: spool::Reader,
     /// The server's replication id, which changes when its history does.
@@ -131,7 +131,7 @@ fn offset_in(info: &str) -> Option<u64> {
 }
 
 impl Source {
-    pub fn open(args: &RedisArgs) -> Result<Self, Failure> {
+    pub(crate) fn open(args: &RedisArgs) -> Result<Self, Failure> {
         let url = args.from.as_deref().unwrap_or_default();
         let address = Address::parse(url, std::env::var("REDISCLI_AUTH").ok());
         let address = address.map_err(|why| Failure::local("bad_address", format!("--from: {why}")))?;
@@ -141,7 +141,7 @@ impl Source {
     }
 
     /// A primary of this server's cluster, which takes the same password and certificates.
-    pub fn beside(&self, primary: &Primary) -> Result<Self, Failure> {
+    pub(crate) fn beside(&self, primary: &Primary) -> Result<Self, Failure> {
         let mut origin = self.origin.clone();
         if !primary.is_myself {
             origin.address.host_and_port = primary.address.host_and_port(origin.address.is_tls);
@@ -150,7 +150,7 @@ impl Source {
     }
 
     /// True if this server takes no connection at the address that it announces, as when it is reached by a tunnel.
-    pub fn is_tunnelled(&self, topology: &Topology) -> bool {
+    pub(crate) fn is_tunnelled(&self, topology: &Topology) -> bool {
         let Some(own) = &topology.own_address else { return false };
         Connection::open(&own.host_and_port(self.origin.address.is_tls), None).is_err()
     }
@@ -165,26 +165,26 @@ impl Source {
         })
     }
 
-    pub fn origin(&self) -> &Origin {
+    pub(crate) fn origin(&self) -> &Origin {
         &self.origin
     }
 
-    pub fn is_cluster(&mut self) -> Result<bool, Failure> {
+    pub(crate) fn is_cluster(&mut self) -> Result<bool, Failure> {
         Ok(self.info("cluster")?.lines().any(|line| line == "cluster_enabled:1"))
     }
 
-    pub fn topology(&mut self) -> Result<Topology, Failure> {
+    pub(crate) fn topology(&mut self) -> Result<Topology, Failure> {
         let text = self.text(&command([&"CLUSTER", &"NODES"]))?;
         Topology::parse(&String::from_utf8_lossy(&text)).ok_or_else(|| self.strange("its CLUSTER NODES is malformed"))
     }
 
     /// Its FUNCTION DUMP.
-    pub fn libraries(&mut self) -> Result<Bytes, Failure> {
+    pub(crate) fn libraries(&mut self) -> Result<Bytes, Failure> {
         self.text(&command([&"FUNCTION", &"DUMP"]))
     }
 
     /// How many databases it has, at most as many as Torc. A server that does not tell counts as having them all.
-    pub fn database_count(&mut self) -> Result<u64, Failure> {
+    pub(crate) fn database_count(&mut self) -> Result<u64, Failure> {
         let selects = Vec::from_iter((1..DATABASES_MAX).map(|number| command([&"SELECT", &number.to_string()])));
         let replies = self
             .connection
@@ -195,12 +195,12 @@ impl Source {
     }
 
     /// The number of keys in each database.
-    pub fn key_counts(&mut self) -> Result<BTreeMap<u64, u64>, Failure> {
+    pub(crate) fn key_counts(&mut self) -> Result<BTreeMap<u64, u64>, Failure> {
         Ok(key_counts_in(&self.info("keyspace")?))
     }
 
     /// Fails if the server is no longer the one that `replica` follows.
-    pub fn position(&mut self, replica: &Replica) -> Result<Position, Failure> {
+    pub(crate) fn position(&mut self, replica: &Replica) -> Result<Position, Failure> {
         let info = self.info("replication")?;
         let field = |name: &str| info.lines().find_map(|line| line.strip_prefix(name));
         if field("master_replid:").is_some_and(|id| id != replica.id) {
@@ -213,7 +213,7 @@ impl Source {
     }
 
     /// Reads a key and the server's offset in one transaction. The inner error is the server's refusal.
-    pub fn key_state(&mut self, database: u64, key: &Bytes) -> Result<Result<KeyState, String>, Failure> {
+    pub(crate) fn key_state(&mut self, database: u64, key: &Bytes) -> Result<Result<KeyState, String>, Failure> {
         match self.key_state_by("PEXPIRETIME", 0, database, key)? {
             // Redis 6 tells only the time that is left.
             Err(_) => self.key_state_by("PTTL", now_ms(), database, key),
@@ -307,7 +307,7 @@ impl Origin {
     }
 
     /// Asks for a snapshot, and waits until it begins. `servers` is how many are copied at once.
-    pub fn replicate(&self, servers: usize) -> Result<Replica, Failure> {
+    pub(crate) fn replicate(&self, servers: usize) -> Result<Replica, Failure> {
         let advice = "copying needs PSYNC; where that is not allowed, load an RDB file";
         self.handshake(servers)
             .map_err(|error| failure(&self.name(), &error).with_advice(advice))
@@ -350,7 +350,7 @@ impl Origin {
 
 impl Replica {
     /// Passes over what stands between the snapshot and the first write.
-    pub fn end_snapshot(&mut self) -> io::Result<()> {
+    pub(crate) fn end_snapshot(&mut self) -> io::Result<()> {
         if self.has_mark {
             self.stream.read_exact(&mut [0; MARK_BYTES])?;
         }
@@ -359,17 +359,17 @@ impl Replica {
     }
 
     /// The server's offset up to which its writes have been read.
-    pub fn offset(&self) -> u64 {
+    pub(crate) fn offset(&self) -> u64 {
         self.first_offset.saturating_add(self.stream.position - self.start)
     }
 
     /// Lets the server know that all that has been read is applied.
-    pub fn acknowledge(&self) {
+    pub(crate) fn acknowledge(&self) {
         self.applied.store(self.offset(), Relaxed);
     }
 }
 
-pub fn failure(name: &str, error: &io::Error) -> Failure {
+pub(crate) fn failure(name: &str, error: &io::Error) -> Failure {
     let advice = tls::advice(error).map(|advice| format!("; {advice}"));
     Failure::local("source", format!("{name}: {error}{}", advice.unwrap_or_default()))
 }

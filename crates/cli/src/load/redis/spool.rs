@@ -20,7 +20,7 @@ enum Chunk {
     Disk { file: Arc<File>, offset: u64, bytes: usize },
 }
 
-pub struct Writer {
+pub(crate) struct Writer {
     chunks: Sender<io::Result<Chunk>>,
     memory_bytes: Arc<AtomicUsize>,
     memory_bytes_max: usize,
@@ -28,7 +28,7 @@ pub struct Writer {
     file: Option<(Arc<File>, u64)>,
 }
 
-pub struct Reader {
+pub(crate) struct Reader {
     /// How many bytes were taken.
     pub position: u64,
     chunks: Receiver<io::Result<Chunk>>,
@@ -37,7 +37,7 @@ pub struct Reader {
 }
 
 /// One of `count` spools.
-pub fn spool(count: usize) -> (Writer, Reader) {
+pub(crate) fn spool(count: usize) -> (Writer, Reader) {
     let (sender, chunks) = channel();
     let memory_bytes = Arc::<AtomicUsize>::default();
     let writer = Writer {
@@ -59,7 +59,7 @@ pub fn spool(count: usize) -> (Writer, Reader) {
 
 impl Writer {
     /// `BrokenPipe` if nobody reads any more.
-    pub fn write(&mut self, bytes: &[u8]) -> io::Result<()> {
+    pub(crate) fn write(&mut self, bytes: &[u8]) -> io::Result<()> {
         let chunk = if self.memory_bytes.load(Relaxed) < self.memory_bytes_max {
             self.memory_bytes.fetch_add(size_of::<Chunk>() + bytes.len(), Relaxed);
             Chunk::Memory(bytes.to_vec())
@@ -76,7 +76,7 @@ impl Writer {
     }
 
     /// The reader gets this error after all that came before it.
-    pub fn fail(self, error: io::Error) {
+    pub(crate) fn fail(self, error: io::Error) {
         drop(self.chunks.send(Err(error)));
     }
 
@@ -97,7 +97,7 @@ impl Writer {
 
 impl Reader {
     /// False if there is nothing to read within that time.
-    pub fn wait(&mut self, time: Duration) -> io::Result<bool> {
+    pub(crate) fn wait(&mut self, time: Duration) -> io::Result<bool> {
         if self.current.fill_buf()?.is_empty() {
             let bytes = match self.chunks.recv_timeout(time) {
                 Err(RecvTimeoutError::Timeout) => return Ok(false),

@@ -31,7 +31,7 @@ const RENEW_AFTER: Duration = Duration::from_secs(5);
 
 /// What a load does about the keys that the target has.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Existing {
+pub(crate) enum Existing {
     /// It fails unless they equal the source's.
     Compare,
     /// `--replace`: it deletes them first.
@@ -40,7 +40,7 @@ pub enum Existing {
     Merge,
 }
 
-pub struct Target {
+pub(crate) struct Target {
     pub existing: Existing,
     /// Writes are applied after the snapshot: a server's with `--follow`, or those of an append-only file.
     pub follows: bool,
@@ -74,7 +74,7 @@ pub struct Target {
 }
 
 impl Target {
-    pub fn new(args: &RedisArgs, bucket: Option<String>, session: &mut Session) -> Result<Self, Failure> {
+    pub(crate) fn new(args: &RedisArgs, bucket: Option<String>, session: &mut Session) -> Result<Self, Failure> {
         // Another protocol's answers would otherwise be taken for a node that is failing, and be retried.
         match &args.redis_addr {
             Some(address) => {
@@ -129,26 +129,26 @@ impl Target {
         })
     }
 
-    pub fn wants(&self, database: u64) -> bool {
+    pub(crate) fn wants(&self, database: u64) -> bool {
         self.only.is_none_or(|only| only == database)
     }
 
-    pub fn used(&self) -> Vec<u64> {
+    pub(crate) fn used(&self) -> Vec<u64> {
         self.used.iter().copied().collect()
     }
 
     /// What messages call a database's bucket.
-    pub fn name_of(&self, database: u64) -> String {
+    pub(crate) fn name_of(&self, database: u64) -> String {
         (self.bucket.as_ref()).map_or(format!("database {database}"), |name| format!("bucket '{name}'"))
     }
 
     /// True if the database's bucket has keys from before this load.
-    pub fn is_shared(&self, database: u64) -> bool {
+    pub(crate) fn is_shared(&self, database: u64) -> bool {
         self.shared.contains(&database)
     }
 
     /// One database for each bucket that the source could write to.
-    pub fn all_databases(&self) -> Vec<u64> {
+    pub(crate) fn all_databases(&self) -> Vec<u64> {
         match (self.only, &self.bucket) {
             (Some(only), _) => vec![only],
             (None, Some(_)) => vec![0],
@@ -157,7 +157,7 @@ impl Target {
     }
 
     /// Fails unless these databases can go into consistent buckets.
-    pub fn check(&mut self, mut databases: BTreeSet<u64>) -> Result<(), Failure> {
+    pub(crate) fn check(&mut self, mut databases: BTreeSet<u64>) -> Result<(), Failure> {
         if self.bucket.is_some() && databases.len() > 1 {
             let why =
                 format!("there are keys in the databases {databases:?}; choose one with --database, or name no bucket");
@@ -203,7 +203,7 @@ impl Target {
     }
 
     /// Why the user can't load into a database: its bucket is available, or a grant is missing.
-    pub fn refusal_to_load(&mut self, database: u64) -> Result<Option<String>, Failure> {
+    pub(crate) fn refusal_to_load(&mut self, database: u64) -> Result<Option<String>, Failure> {
         // An empty piece is always refused, but for those reasons first.
         let trial = command([&"TORC.IMPORT", &"", &""]);
         let reply = self.attempts(database, |connection| ask(connection, &trial))?;
@@ -218,7 +218,7 @@ impl Target {
     }
 
     /// Runs a command that writes no key, and may be repeated.
-    pub fn ask(&mut self, database: u64, command: &Command) -> Result<Reply, Failure> {
+    pub(crate) fn ask(&mut self, database: u64, command: &Command) -> Result<Reply, Failure> {
         if let Some(rehearsal) = self.rehearsal_of(database)? {
             return Ok(rehearsal.run(database, command));
         }
@@ -226,13 +226,13 @@ impl Target {
     }
 
     /// [`Self::ask`] for a command that only reads, and needs the real bucket even in a rehearsal.
-    pub fn ask_node(&mut self, database: u64, command: &Command) -> Result<Reply, Failure> {
+    pub(crate) fn ask_node(&mut self, database: u64, command: &Command) -> Result<Reply, Failure> {
         self.keep_holding()?;
         self.attempts(database, |connection| ask(connection, command))
     }
 
     /// Runs writes in the rehearsal, if there is one.
-    pub fn rehearse_writes(&mut self, database: u64, batch: &[Command]) -> Result<Option<Vec<Reply>>, Failure> {
+    pub(crate) fn rehearse_writes(&mut self, database: u64, batch: &[Command]) -> Result<Option<Vec<Reply>>, Failure> {
         self.begin(database)?;
         let rehearsal = self.rehearsal_of(database)?;
         Ok(rehearsal.map(|rehearsal| batch.iter().map(|words| rehearsal.run(database, words)).collect()))
@@ -272,7 +272,7 @@ impl Target {
     }
 
     /// Runs `work` in a database's bucket. It is retried after errors, so it must be idempotent.
-    pub fn with_retries<T>(
+    pub(crate) fn with_retries<T>(
         &mut self,
         database: u64,
         work: impl FnMut(&mut Connection) -> io::Result<T>,
@@ -284,7 +284,7 @@ impl Target {
     }
 
     /// Prepares a database's bucket for its first write: checks it, and holds its expiry if writes follow.
-    pub fn begin(&mut self, database: u64) -> Result<(), Failure> {
+    pub(crate) fn begin(&mut self, database: u64) -> Result<(), Failure> {
         if self.used.contains(&database) {
             return Ok(());
         }
@@ -304,7 +304,7 @@ impl Target {
     }
 
     /// Fails, and leaves nothing behind, if another load holds one of the claims.
-    pub fn claim(&mut self, claims: Claims) -> Result<(), Failure> {
+    pub(crate) fn claim(&mut self, claims: Claims) -> Result<(), Failure> {
         let taken = self.attempts(claims.database, |connection| claims.take(HOLD, connection))?;
         taken.map_err(|why| Failure::local("refused", why))?;
         self.claims = Some(claims);
@@ -312,7 +312,7 @@ impl Target {
     }
 
     /// Renews the claims and the hold on expiry, if that is due.
-    pub fn keep_holding(&mut self) -> Result<(), Failure> {
+    pub(crate) fn keep_holding(&mut self) -> Result<(), Failure> {
         let since = self.held_at.elapsed();
         if !self.follows || self.rehearsal.is_some() || since < RENEW_AFTER {
             return Ok(());
@@ -332,7 +332,7 @@ impl Target {
     }
 
     /// After a failure the claims are forgotten and not released: the other load has yet to see them.
-    pub fn renew_claims(&mut self) -> Result<(), Failure> {
+    pub(crate) fn renew_claims(&mut self) -> Result<(), Failure> {
         if let Some(claims) = self.claims.take() {
             let renewed = self.attempts(claims.database, |connection| claims.renew(HOLD, connection))?;
             renewed.map_err(|why| Failure::local("refused", why))?;
@@ -343,7 +343,7 @@ impl Target {
 
     /// Ends `--follow` in each bucket: deletes the claims and the key `marker`, and lifts the hold on expiry unless the
     /// load of another shard still needs it. Fails if another load has taken a claim since the last renewal.
-    pub fn release(&mut self) -> Result<(), Failure> {
+    pub(crate) fn release(&mut self) -> Result<(), Failure> {
         let renewed = self.renew_claims();
         let is_last = match self.claims.take() {
             Some(claims) => self.attempts(claims.database, |connection| claims.release(connection))?,
@@ -359,7 +359,7 @@ impl Target {
     }
 
     /// Deletes the key `marker` in each bucket.
-    pub fn delete_marker(&mut self) -> Result<(), Failure> {
+    pub(crate) fn delete_marker(&mut self) -> Result<(), Failure> {
         let delete = command([&"DEL", &self.marker]);
         for database in self.used() {
             self.attempts(database, |connection| ask(connection, &delete))?;

@@ -7,7 +7,7 @@
 use std::ops::RangeInclusive;
 
 #[derive(Debug, PartialEq)]
-pub struct Topology {
+pub(crate) struct Topology {
     /// Those that have slots, sorted by id.
     pub primaries: Vec<Primary>,
     /// The node that answered is sending or receiving a slot.
@@ -19,7 +19,7 @@ pub struct Topology {
 }
 
 #[derive(Debug, PartialEq)]
-pub struct Primary {
+pub(crate) struct Primary {
     pub id: String,
     /// It is the node that answered.
     pub is_myself: bool,
@@ -29,7 +29,7 @@ pub struct Primary {
 
 /// Where the cluster tells its clients to find a node.
 #[derive(Debug, PartialEq)]
-pub struct AnnouncedAddress {
+pub(crate) struct AnnouncedAddress {
     ip: String,
     hostname: Option<String>,
     port: u16,
@@ -37,7 +37,7 @@ pub struct AnnouncedAddress {
 
 impl Topology {
     /// `None` if a line is malformed.
-    pub fn parse(text: &str) -> Option<Self> {
+    pub(crate) fn parse(text: &str) -> Option<Self> {
         let mut primaries = Vec::new();
         let mut is_migrating = false;
         let mut own_shard = "";
@@ -75,12 +75,12 @@ impl Topology {
     }
 
     /// Which of the primaries the node that answered is, or is a replica of. `None` if its shard has no slots.
-    pub fn own_shard(&self) -> Option<usize> {
+    pub(crate) fn own_shard(&self) -> Option<usize> {
         self.primaries.iter().position(|primary| primary.id == self.own_shard)
     }
 
     /// The slots of all primaries but one, in order, as in `0-99, 200`.
-    pub fn slots_outside(&self, shard: usize) -> String {
+    pub(crate) fn slots_outside(&self, shard: usize) -> String {
         let others = self
             .primaries
             .iter()
@@ -95,7 +95,7 @@ impl Topology {
     }
 
     /// True if both give each slot to the same node.
-    pub fn agrees_with(&self, other: &Self) -> bool {
+    pub(crate) fn agrees_with(&self, other: &Self) -> bool {
         let mut pairs = self.primaries.iter().zip(&other.primaries);
         self.primaries.len() == other.primaries.len()
             && pairs.all(|(own, other)| own.id == other.id && own.slots == other.slots)
@@ -114,7 +114,7 @@ impl AnnouncedAddress {
     }
 
     /// `HOST:PORT`. With TLS the hostname comes first, since that is what a certificate names.
-    pub fn host_and_port(&self, is_tls: bool) -> String {
+    pub(crate) fn host_and_port(&self, is_tls: bool) -> String {
         let hostname = if is_tls { self.hostname.as_ref() } else { None };
         match hostname.unwrap_or(&self.ip) {
             host if host.contains(':') => format!("[{host}]:{}", self.port),

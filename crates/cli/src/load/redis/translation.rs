@@ -6,13 +6,13 @@ use std::ops::RangeInclusive;
 use bytes::Bytes;
 use torc_redis::number;
 
-pub type Command = Vec<Bytes>;
+pub(crate) type Command = Vec<Bytes>;
 /// Runs a read on the copy as it stands before a write. Returns all strings and numbers of the reply in their order,
 /// with an empty string for nil, or `None` if the read has failed.
-pub type Read<'a> = &'a mut dyn FnMut(Command) -> Option<Vec<Bytes>>;
+pub(crate) type Read<'a> = &'a mut dyn FnMut(Command) -> Option<Vec<Bytes>>;
 
 #[derive(Debug, PartialEq)]
-pub enum Effect {
+pub(crate) enum Effect {
     /// No data changes.
     Nothing,
     Select(u64),
@@ -45,18 +45,18 @@ pub enum Effect {
 
 /// MOVE, or COPY with a database.
 #[derive(Debug, PartialEq)]
-pub struct Transfer {
+pub(crate) struct Transfer {
     pub key: Bytes,
     pub new_key: Bytes,
     pub database: u64,
     pub is_move: bool,
 }
 
-pub fn is(word: &[u8], name: &str) -> bool {
+pub(crate) fn is(word: &[u8], name: &str) -> bool {
     word.eq_ignore_ascii_case(name.as_bytes())
 }
 
-pub fn translate(words: Command) -> Effect {
+pub(crate) fn translate(words: Command) -> Effect {
     let name = words.first().map(|name| name.to_ascii_lowercase()).unwrap_or_default();
     let database = |at: usize| number::cursor(words.get(at)?);
     let one = |words: Command| Some(Effect::Writes(vec![words]));

@@ -10,7 +10,7 @@ const DELIMITERS: [u8; 4] = *b",;\t|";
 const TITLE_LINES_MAX: usize = 50;
 
 /// Where a table begins.
-pub struct Header {
+pub(crate) struct Header {
     /// The byte offset of the header in the text, or of the first row if the user has named the columns.
     pub offset: usize,
     /// The line number at `offset`, from 1.
@@ -23,7 +23,7 @@ pub struct Header {
 }
 
 /// Finds the header and the delimiter in `sample`, the beginning of a file.
-pub fn find(sample: &[u8], layout: &Layout) -> Result<Header, Flaw> {
+pub(crate) fn find(sample: &[u8], layout: &Layout) -> Result<Header, Flaw> {
     let (start, declared) = declared_delimiter(sample).map_or((0, None), |(length, byte)| (length, Some(byte)));
     let delimiters = layout
         .delimiter

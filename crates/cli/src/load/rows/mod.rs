@@ -24,7 +24,7 @@ const SAMPLE_BYTES: u64 = 1 << 20;
 
 /// The user's description of the file.
 #[derive(Clone, Debug, Default)]
-pub struct Layout {
+pub(crate) struct Layout {
     /// The column of the keys.
     pub key: String,
     /// What becomes of the other columns.
@@ -47,7 +47,7 @@ pub struct Layout {
 
 /// Which part of a row becomes its key's value.
 #[derive(Clone, Debug, Default)]
-pub enum Shape {
+pub(crate) enum Shape {
     /// The cell of this column.
     Column(String),
     /// The rest of the row as a JSON object.
@@ -59,7 +59,7 @@ pub enum Shape {
 
 /// One key.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Row {
+pub(crate) struct Row {
     /// The line on which the row begins, from 1.
     pub line: u64,
     /// Never empty.
@@ -72,7 +72,7 @@ pub struct Row {
 
 /// What a key gets.
 #[derive(Debug, PartialEq, Eq, Hash)]
-pub enum Value {
+pub(crate) enum Value {
     /// A cell, or a JSON string.
     Text(String),
     /// Any other JSON.
@@ -83,7 +83,7 @@ pub enum Value {
 
 /// Why the file can't be loaded.
 #[derive(Debug)]
-pub struct Flaw {
+pub(crate) struct Flaw {
     /// The line number, from 1.
     pub line: u64,
     /// The cause, and what to do.
@@ -107,7 +107,7 @@ impl Flaw {
 }
 
 /// Reads UTF-8 text.
-pub struct Rows<R> {
+pub(crate) struct Rows<R> {
     form: Form<Chain<Cursor<Vec<u8>>, R>>,
     layout: Layout,
     /// What is left out, or may surprise; each kind once.
@@ -121,7 +121,7 @@ enum Form<R> {
 
 /// What is left out of the file, or may surprise the user.
 #[derive(Default)]
-pub struct Notes {
+pub(crate) struct Notes {
     /// Lines above the header.
     pub title: Option<String>,
     /// Columns that are not loaded.
@@ -150,7 +150,7 @@ struct ColumnIndexes {
 
 impl<R: Read> Rows<R> {
     /// Finds the form, and the header of a table.
-    pub fn new(mut text: R, layout: &Layout) -> Result<Self, Flaw> {
+    pub(crate) fn new(mut text: R, layout: &Layout) -> Result<Self, Flaw> {
         let mut sample = Vec::new();
         let mut notes = Notes::default();
         let read = text.by_ref().take(SAMPLE_BYTES).read_to_end(&mut sample);
@@ -177,7 +177,7 @@ impl<R: Read> Rows<R> {
     }
 
     /// The next row that is not empty.
-    pub fn next(&mut self) -> Result<Option<Row>, Flaw> {
+    pub(crate) fn next(&mut self) -> Result<Option<Row>, Flaw> {
         let Self { form, layout, notes } = self;
         let row = |line, cells: &[Cell<'_>], places: &ColumnIndexes| row(line, cells, places, layout, notes);
         match form {

@@ -15,7 +15,7 @@ use super::{Cell, ColumnIndexes, Flaw, Layout, ROW_BYTES_MAX, Row, line_breaks, 
 const MEMBERS_MAX: usize = 1 << 18;
 
 /// Whether a file begins as JSON does, rather than with a title in brackets.
-pub fn begin(sample: &[u8]) -> bool {
+pub(crate) fn begin(sample: &[u8]) -> bool {
     let mut marks = sample.iter().filter(|byte| !byte.is_ascii_whitespace());
     matches!(
         (marks.next(), marks.next()),
@@ -23,7 +23,7 @@ pub fn begin(sample: &[u8]) -> bool {
     )
 }
 
-pub struct Objects<R> {
+pub(crate) struct Objects<R> {
     text: BufReader<R>,
     line: u64,
     last_byte: u8,
@@ -36,7 +36,7 @@ pub struct Objects<R> {
 type Member<'a> = (Cow<'a, str>, &'a str, Cow<'a, str>);
 
 impl<R: Read> Objects<R> {
-    pub fn new(text: R) -> Self {
+    pub(crate) fn new(text: R) -> Self {
         Self {
             text: BufReader::new(text),
             line: 1,
@@ -47,7 +47,7 @@ impl<R: Read> Objects<R> {
     }
 
     /// Gives the next object that is not empty to `row`.
-    pub fn next(
+    pub(crate) fn next(
         &mut self,
         layout: &Layout,
         row: impl FnOnce(u64, &[Cell<'_>], &ColumnIndexes) -> Result<Row, String>,

@@ -3,7 +3,7 @@
 use std::io::{self, Read};
 
 /// A table's text, with or without those spaces.
-pub struct Unspaced<R> {
+pub(crate) struct Unspaced<R> {
     text: R,
     /// `None` to leave the text as it is.
     delimiter: Option<u8>,
@@ -13,7 +13,7 @@ pub struct Unspaced<R> {
 
 /// Where a byte stands in a row.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum ScanState {
+pub(crate) enum ScanState {
     LineStart,
     AfterDelimiter,
     InCell,
@@ -24,7 +24,7 @@ pub enum ScanState {
 
 impl<R> Unspaced<R> {
     /// At the beginning of a line.
-    pub fn new(text: R, delimiter: Option<u8>, has_quotes: bool) -> Self {
+    pub(crate) fn new(text: R, delimiter: Option<u8>, has_quotes: bool) -> Self {
         Self {
             text,
             delimiter,
@@ -43,7 +43,7 @@ impl<R> Unspaced<R> {
 }
 
 impl ScanState {
-    pub fn after(self, byte: u8, delimiter: Option<u8>, has_quotes: bool) -> Self {
+    pub(crate) fn after(self, byte: u8, delimiter: Option<u8>, has_quotes: bool) -> Self {
         match (self, byte) {
             (Self::InQuotes, b'"') => Self::AfterQuote,
             (Self::InQuotes, _) => Self::InQuotes,

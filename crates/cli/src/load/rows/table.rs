@@ -17,7 +17,7 @@ const BUFFER_BYTES: usize = 8 << 10;
 const COLUMNS_MAX: usize = 1 << 15;
 
 /// A table, after its header.
-pub struct Table<R> {
+pub(crate) struct Table<R> {
     records: Records<R>,
     names: Vec<String>,
     places: ColumnIndexes,
@@ -80,7 +80,7 @@ impl CellCounter {
 }
 
 /// A CSV reader that treats the header as a record, and allows records of any length.
-pub fn reader<R: Read>(text: R, delimiter: u8, layout: &Layout) -> Reader<R> {
+pub(crate) fn reader<R: Read>(text: R, delimiter: u8, layout: &Layout) -> Reader<R> {
     let mut builder = ReaderBuilder::new();
     builder.has_headers(false).flexible(true).buffer_capacity(BUFFER_BYTES);
     builder
@@ -91,7 +91,7 @@ pub fn reader<R: Read>(text: R, delimiter: u8, layout: &Layout) -> Reader<R> {
 
 impl<R: Read> Table<R> {
     /// `text` begins where `header` says.
-    pub fn new(text: R, header: &Header, layout: &Layout) -> Result<Self, Flaw> {
+    pub(crate) fn new(text: R, header: &Header, layout: &Layout) -> Result<Self, Flaw> {
         let mut records = Records::new(text, header, layout);
         let has_header = layout.columns.is_empty();
         let mut written = layout.columns.clone();
@@ -120,7 +120,7 @@ impl<R: Read> Table<R> {
     }
 
     /// Gives the next record that is not empty to `row`.
-    pub fn next(
+    pub(crate) fn next(
         &mut self,
         row: impl FnOnce(u64, &[Cell<'_>], &ColumnIndexes) -> Result<Row, String>,
     ) -> Result<Option<Row>, Flaw> {

@@ -75,7 +75,7 @@ pub enum KeyCommand {
     },
 }
 
-pub fn run(command: &UserCommand, session: &mut Session) -> Result<(), Failure> {
+pub(crate) fn run(command: &UserCommand, session: &mut Session) -> Result<(), Failure> {
     match command {
         UserCommand::Create { name, grants, key } => {
             let user = name.clone();

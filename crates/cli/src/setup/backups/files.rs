@@ -24,7 +24,7 @@ const CREDENTIALS: &str = "/etc/torc/s3";
 const CA: &str = "/etc/torc/s3-ca.pem";
 
 #[derive(Debug, Default)]
-pub struct Files {
+pub(crate) struct Files {
     /// The files that the node reads, each with its new content, if it gets one.
     files: Vec<(PathBuf, Option<Secret>)>,
     /// The file that the operator has named, if its key has yet to be made.
@@ -38,7 +38,7 @@ impl Files {
     ///
     /// # Errors
     /// A file can't be used, or a key would be lost.
-    pub fn plan(args: &BackupArgs, held: &Table, layout: &Layout, wanted: &mut Table) -> anyhow::Result<Self> {
+    pub(crate) fn plan(args: &BackupArgs, held: &Table, layout: &Layout, wanted: &mut Table) -> anyhow::Result<Self> {
         let mut plan = Self::default();
         let sources = [
             ("key_file", &args.backup_key_file, KEY),
@@ -118,7 +118,7 @@ impl Files {
 
     /// # Errors
     /// A file can't be written, or given to the account.
-    pub fn write(
+    pub(crate) fn write(
         &self,
         account: Option<Account>,
         made: &mut Vec<String>,
@@ -140,7 +140,7 @@ impl Files {
         Ok(())
     }
 
-    pub fn tell_key(&self, config: &BackupConfig) -> String {
+    pub(crate) fn tell_key(&self, config: &BackupConfig) -> String {
         let Some(path) = given(&config.key_file).map(Path::display) else {
             return "They are not encrypted, and so they hold no users; --backup-key-file changes that.".into();
         };

@@ -11,14 +11,14 @@ use crate::setup::account::{self, Account};
 use crate::setup::layout::{Layout, make_folders, without_parents};
 
 #[derive(Debug)]
-pub struct Folder {
+pub(crate) struct Folder {
     pub path: PathBuf,
 }
 
 impl Folder {
     /// # Errors
     /// The path is a file, or neither it nor its parent exists.
-    pub fn plan(to: &str, layout: &Layout) -> anyhow::Result<Self> {
+    pub(crate) fn plan(to: &str, layout: &Layout) -> anyhow::Result<Self> {
         let path = home::resolve(to).map_err(anyhow::Error::msg).context("--backup-to")?;
         let mut path = without_parents(std::path::absolute(path)?.components().collect());
         if !path.exists() {
@@ -47,7 +47,7 @@ impl Folder {
     ///
     /// # Errors
     /// The folder can't be created, or given to the account.
-    pub fn make(&self, account: Option<Account>, made: &mut Vec<String>) -> anyhow::Result<()> {
+    pub(crate) fn make(&self, account: Option<Account>, made: &mut Vec<String>) -> anyhow::Result<()> {
         let path = &self.path;
         let parent = self.path.parent().unwrap_or(&self.path);
         if !path.exists() {

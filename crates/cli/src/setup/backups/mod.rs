@@ -20,7 +20,7 @@ use folder::Folder;
 const EVERY_HOURS: u32 = 6;
 
 #[derive(Debug, Default, PartialEq, Args)]
-pub struct BackupArgs {
+pub(crate) struct BackupArgs {
     /// Make scheduled backups to a folder that all nodes share, or to s3://BUCKET/PREFIX. The --backup- flags also
     /// change a machine that is set up, and restart its node if `torc cluster may-stop` agrees or it is alone
     #[arg(long, value_name = "TARGET")]
@@ -62,7 +62,7 @@ pub struct BackupArgs {
 
 /// What backups need besides their settings.
 #[derive(Debug)]
-pub struct Backups {
+pub(crate) struct Backups {
     files: Files,
     folder: Option<Folder>,
 }
@@ -72,7 +72,7 @@ impl Backups {
     ///
     /// # Errors
     /// A flag or a file that it names can't be used.
-    pub fn plan(args: &BackupArgs, layout: &Layout, text: &mut String) -> anyhow::Result<Option<Self>> {
+    pub(crate) fn plan(args: &BackupArgs, layout: &Layout, text: &mut String) -> anyhow::Result<Option<Self>> {
         // The caller reports a text that is no TOML.
         if *args == BackupArgs::default() || text.parse::<Table>().is_err() {
             return Ok(None);
@@ -96,13 +96,13 @@ impl Backups {
     }
 
     /// The folder that --backup-to names.
-    pub fn folder(&self) -> Option<&Path> {
+    pub(crate) fn folder(&self) -> Option<&Path> {
         self.folder.as_ref().map(|folder| &*folder.path)
     }
 
     /// # Errors
     /// The folder or a file can't be created, or given to the account.
-    pub fn write(
+    pub(crate) fn write(
         &self,
         account: Option<Account>,
         made: &mut Vec<String>,
@@ -115,7 +115,7 @@ impl Backups {
     }
 
     /// Where backups go and when, and what the operator must know of the key.
-    pub fn summary(&self, config: &BackupConfig) -> String {
+    pub(crate) fn summary(&self, config: &BackupConfig) -> String {
         let when = match config.every_hours {
             0 => "on request".into(),
             1 => "every hour".into(),
@@ -176,7 +176,7 @@ impl BackupArgs {
 ///
 /// # Errors
 /// It has that section in a form that can't be changed.
-pub fn copy_settings(first: &str, other: &str) -> anyhow::Result<String> {
+pub(crate) fn copy_settings(first: &str, other: &str) -> anyhow::Result<String> {
     let mut wanted = settings_in(first);
     // The flags set nothing else.
     wanted.retain(|_, value| value.is_str() || value.is_integer());

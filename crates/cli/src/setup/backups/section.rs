@@ -11,7 +11,7 @@ use super::settings_in;
 ///
 /// # Errors
 /// The text has `backup` in a form that can't be changed.
-pub fn edit(text: &str, wanted: &Table, unwanted: Option<&str>) -> anyhow::Result<String> {
+pub(crate) fn edit(text: &str, wanted: &Table, unwanted: Option<&str>) -> anyhow::Result<String> {
     const BY_HAND: &str = "the configuration has `backup` in a form that can't be changed; write it as [backup]";
     let held = settings_in(text);
     let differing = Vec::from_iter(wanted.iter().filter(|(name, value)| held.get(*name) != Some(value)));

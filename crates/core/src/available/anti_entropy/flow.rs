@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use smallvec::smallvec;
+use smallvec::SmallVec;
 
 use crate::available::anti_entropy::answer::LISTED_BYTES_MAX;
 use crate::base::id::{NodeId, OpId};
@@ -138,7 +138,7 @@ impl Flow {
             op: Some(attempt.op),
             attempt: attempt.number,
             epoch: attempt.epoch,
-            sessions: smallvec![(self.peer, session)],
+            sessions: SmallVec::inline([(self.peer, session)]),
             fallback_for: None,
             space: Space::NotNeeded,
             records,

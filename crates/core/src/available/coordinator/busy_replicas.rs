@@ -44,7 +44,7 @@ impl BusyReplicas {
     }
 
     /// The replicas to retry now.
-    pub(crate) fn take_due(&mut self, now: Time) -> SmallVec<[NodeId; 3]> {
+    pub(crate) fn take_due(&mut self, now: Time) -> SmallVec<NodeId, 3> {
         let mut due = SmallVec::new();
         for replica in self.0.iter_mut().filter(|replica| replica.due <= now) {
             replica.due = Time::NEVER;

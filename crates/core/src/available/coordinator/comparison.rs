@@ -49,7 +49,7 @@ pub(crate) struct ComparedRead {
 pub(crate) struct Comparison {
     pub id: OpId,
     /// The peers that have not answered, and the one among them that supplies the answers.
-    pub peers: SmallVec<[NodeId; 2]>,
+    pub peers: SmallVec<NodeId, 2>,
     pub supplier: Option<NodeId>,
     wait_us: u64,
     /// The request, until it is sent.

@@ -57,11 +57,11 @@ pub(crate) struct DigestRound {
     counts_fields: bool,
     lister: NodeId,
     /// Reachable replicas that have not been asked.
-    spares: SmallVec<[NodeId; 4]>,
+    spares: SmallVec<NodeId, 4>,
     /// The lister's answer, once it has come.
     listed: Option<(ReadAnswer, Summary)>,
     /// Digests that wait to be compared with the lister's.
-    digests: SmallVec<[(NodeId, u128); 3]>,
+    digests: SmallVec<(NodeId, u128), 3>,
     /// The replicas that have answered, whatever their digest: a record-by-record read would count them.
     heard: Tally,
     /// The replicas whose digest equals the lister's.
@@ -128,7 +128,7 @@ impl DigestRound {
             epoch: site.routing.epoch_of(&of_lister),
         };
         site.ask_reads(&[lister], attempt, &of_lister);
-        site.ask_reads(&SmallVec::<[_; 3]>::from_iter(others), attempt, &of_others);
+        site.ask_reads(&SmallVec::<_, 3>::from_iter(others), attempt, &of_others);
         Some(Self {
             attempt,
             asked_at: site.now.time,
@@ -257,12 +257,12 @@ impl DigestRound {
 
 /// This node is a spare too if it is unfit, and the quorum can do without it.
 fn take_unfit_and_spares(
-    asked: &mut SmallVec<[Replica; 3]>,
+    asked: &mut SmallVec<Replica, 3>,
     mut tally: Tally,
     (breadth, turn): (Breadth, usize),
     range: &Range,
     site: &mut Site,
-) -> SmallVec<[NodeId; 4]> {
+) -> SmallVec<NodeId, 4> {
     let own = site.id;
     let is_spare = tally.awaits(own) && !is_fit(range, site) && tally.verdict_without(&[own]) == Verdict::Pending;
     if is_spare {

@@ -48,7 +48,7 @@ pub(crate) struct Folding {
     round: Round,
     /// The number of the round's request, and who has yet to answer it.
     attempt: u16,
-    waiting: SmallVec<[NodeId; 6]>,
+    waiting: SmallVec<NodeId, 6>,
     /// The merge of all answers.
     merged: CounterCopy,
     /// The clear of the partition.
@@ -94,12 +94,12 @@ fn old_below(site: &Site) -> FoldedBelow {
     FoldedBelow::both(Hlc::at(Wall(now.0.saturating_sub(CLOCK_SKEW_MS_MAX))))
 }
 
-fn replicas(place: Place, site: &Site) -> SmallVec<[NodeId; 6]> {
+fn replicas(place: Place, site: &Site) -> SmallVec<NodeId, 6> {
     SmallVec::from_iter(site.routing.replicas(place).iter().map(|replica| replica.node))
 }
 
 /// The nodes that may keep hints of a partition. A replica may have been a fallback.
-fn hint_keepers(place: Place, site: &Site) -> SmallVec<[NodeId; 6]> {
+fn hint_keepers(place: Place, site: &Site) -> SmallVec<NodeId, 6> {
     let mut keepers = replicas(place, site);
     keepers.extend(site.routing.fallbacks(place).iter().copied());
     keepers

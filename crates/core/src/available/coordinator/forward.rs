@@ -33,10 +33,10 @@ pub(crate) struct Forwarding {
     meta: Meta,
     command: Command,
     /// The replicas that have not been tried, best last.
-    candidates: SmallVec<[NodeId; 4]>,
+    candidates: SmallVec<NodeId, 4>,
     /// The non-replicas that may take the write as a hint when no replica would run it, best last; this node may be
     /// one of them.
-    fallbacks: SmallVec<[NodeId; 4]>,
+    fallbacks: SmallVec<NodeId, 4>,
     /// The node that was asked last is a fallback.
     asks_fallback: bool,
     /// The node whose answer is awaited; `None` before the first send.
@@ -54,7 +54,7 @@ pub(crate) struct Forwarding {
     /// This node is a replica itself, and forwards only because its disk syncs are slow.
     may_run_here: bool,
     /// Why replicas have refused.
-    refusals: SmallVec<[Refusal; 3]>,
+    refusals: SmallVec<Refusal, 3>,
 }
 
 impl Forwarding {
@@ -64,7 +64,7 @@ impl Forwarding {
         fix_quorums(&mut command, site);
         let replicas = &plan.replicas;
         let others = replicas.iter().filter(|replica| replica.node != site.id);
-        let mut candidates = SmallVec::<[_; 3]>::from_iter(others.filter(|replica| site.peers.is_up(replica.node)));
+        let mut candidates = SmallVec::<_, 3>::from_iter(others.filter(|replica| site.peers.is_up(replica.node)));
         candidates.sort_by_key(|replica| rank(&command, replica, site));
         let candidates = candidates.iter().rev().map(|replica| replica.node).collect();
         let fallbacks = if may_be_stamped_by_fallback(&command) {

@@ -14,7 +14,7 @@ use crate::site::Site;
 #[derive(Debug)]
 pub(crate) struct Relayed {
     /// Each replica with its relay.
-    through: SmallVec<[(NodeId, NodeId); 2]>,
+    through: SmallVec<(NodeId, NodeId), 2>,
     /// A write that still lacks its quorum then goes to them directly.
     until: Time,
 }
@@ -22,7 +22,7 @@ pub(crate) struct Relayed {
 impl Relayed {
     /// Sends records to each other data centre with several of the replicas in `to`, and takes those out of `to`.
     pub(crate) fn send(
-        to: &mut SmallVec<[NodeId; 3]>,
+        to: &mut SmallVec<NodeId, 3>,
         attempt: Attempt,
         records: &Records,
         space: Space,
@@ -47,14 +47,14 @@ impl Relayed {
     }
 
     /// Takes the replicas that a node which has failed or refused was to relay to. It may not have done so.
-    pub(crate) fn take_behind(&mut self, relay: NodeId) -> SmallVec<[NodeId; 2]> {
-        let (behind, others): (SmallVec<_>, _) = self.through.drain(..).partition(|pair| pair.1 == relay);
+    pub(crate) fn take_behind(&mut self, relay: NodeId) -> SmallVec<NodeId, 2> {
+        let (behind, others): (SmallVec<_, _>, _) = self.through.drain(..).partition(|pair| pair.1 == relay);
         self.through = others;
         behind.iter().map(|pair| pair.0).collect()
     }
 
     /// Takes all replicas, once their relays have had time enough.
-    pub(crate) fn take_due(&mut self, now: Time) -> SmallVec<[NodeId; 2]> {
+    pub(crate) fn take_due(&mut self, now: Time) -> SmallVec<NodeId, 2> {
         if now < self.until {
             return SmallVec::new();
         }
@@ -63,7 +63,7 @@ impl Relayed {
 }
 
 /// Takes the nodes of a data centre out of `to`, if that is not this node's and has several of them.
-fn take_data_centre(to: &mut SmallVec<[NodeId; 3]>, site: &Site) -> Option<SmallVec<[NodeId; 3]>> {
+fn take_data_centre(to: &mut SmallVec<NodeId, 3>, site: &Site) -> Option<SmallVec<NodeId, 3>> {
     let dc_of = |node: &NodeId| site.routing.dc_of(*node);
     let mut remote = to.iter().map(dc_of).filter(|dc| *dc != site.routing.own_dc());
     let dc = remote.find(|dc| to.iter().filter(|node| dc_of(node) == *dc).count() > 1)?;

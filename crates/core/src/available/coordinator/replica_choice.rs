@@ -26,9 +26,9 @@ pub(crate) enum Breadth {
 /// The replicas that a read does not ask, because the others are enough.
 #[derive(Debug, Default)]
 pub(crate) struct Spares {
-    pub nodes: SmallVec<[NodeId; 4]>,
+    pub nodes: SmallVec<NodeId, 4>,
     /// Those among them that are slow.
-    pub slow: SmallVec<[NodeId; 4]>,
+    pub slow: SmallVec<NodeId, 4>,
     /// After how many microseconds without a quorum they are asked.
     pub after_us: u64,
 }
@@ -40,7 +40,7 @@ pub(crate) struct Confirmers {
     pub r: QuorumSize,
     /// False if the quorum can't be met, or if the peers know no comparisons.
     pub is_possible: bool,
-    pub peers: SmallVec<[NodeId; 2]>,
+    pub peers: SmallVec<NodeId, 2>,
     /// The peer that sends its answers, if this node is no replica.
     pub supplier: Option<NodeId>,
     /// How long the peers may take before the spares are needed.
@@ -97,9 +97,9 @@ struct Candidate {
 }
 
 /// The replicas that can be asked. The others have failed in `tally`.
-pub(crate) fn reachable(replicas: &[Replica], tally: &mut Tally, site: &Site) -> SmallVec<[Replica; 3]> {
+pub(crate) fn reachable(replicas: &[Replica], tally: &mut Tally, site: &Site) -> SmallVec<Replica, 3> {
     let is_reachable = |replica: &Replica| site.is_reachable(replica.node);
-    let (reachable, away): (_, SmallVec<[_; 3]>) = replicas.iter().copied().partition(is_reachable);
+    let (reachable, away): (_, SmallVec<_, 3>) = replicas.iter().copied().partition(is_reachable);
     away.iter().for_each(|replica| tally.fail(replica.node));
     reachable
 }
@@ -107,7 +107,7 @@ pub(crate) fn reachable(replicas: &[Replica], tally: &mut Tally, site: &Site) ->
 /// Takes the spares out of the reachable replicas in `ask`. This node is always asked if it is a replica. `turn`
 /// decides among equally good peers.
 pub(crate) fn take_spares(
-    ask: &mut SmallVec<[Replica; 3]>,
+    ask: &mut SmallVec<Replica, 3>,
     tally: &Tally,
     breadth: Breadth,
     turn: usize,
@@ -142,9 +142,9 @@ pub(crate) fn take_spares(
 }
 
 /// The peers among the replicas, the best first.
-fn candidates(replicas: &[Replica], turn: usize, site: &mut Site) -> SmallVec<[Candidate; 5]> {
+fn candidates(replicas: &[Replica], turn: usize, site: &mut Site) -> SmallVec<Candidate, 5> {
     let own = site.id;
-    let mut candidates = SmallVec::<[_; 5]>::new();
+    let mut candidates = SmallVec::<_, 5>::new();
     for peer in replicas.iter().filter(|replica| replica.node != own) {
         let standing = site.circuits.standing(peer.node, site.now.time);
         candidates.push(Candidate {

@@ -67,13 +67,13 @@ pub(crate) struct Replication {
     pub records: Records,
     tally: Tally,
     /// The nodes that have refused this node's session token as too old, once for each refusal.
-    retries: SmallVec<[NodeId; 4]>,
+    retries: SmallVec<NodeId, 4>,
     /// Unused fallbacks, best first.
-    fallbacks: SmallVec<[Replica; 3]>,
+    fallbacks: SmallVec<Replica, 3>,
     /// The fallbacks in use, each with the replica that it covers.
-    hired: SmallVec<[(NodeId, NodeId); 2]>,
+    hired: SmallVec<(NodeId, NodeId), 2>,
     /// Nodes at which these records won: whatever they stamp from then on has seen them.
-    taken_by: SmallVec<[NodeId; 3]>,
+    taken_by: SmallVec<NodeId, 3>,
     /// The greatest timestamp that has beaten these records without having seen them.
     superseded_by: Option<Timestamp>,
     /// The write accepts losing to a greater timestamp: a replica that holds one counts like any other.
@@ -93,8 +93,8 @@ impl Replication {
         let op = write.meta.id;
         let epoch = replicas.epoch;
         let attempt = Attempt { op, number, epoch };
-        let mut to: SmallVec<[NodeId; 3]> = SmallVec::new();
-        let mut away: SmallVec<[Replica; 3]> = SmallVec::new();
+        let mut to: SmallVec<NodeId, 3> = SmallVec::new();
+        let mut away: SmallVec<Replica, 3> = SmallVec::new();
         for replica in replicas.writers() {
             if !site.is_reachable(replica.node) {
                 away.push(replica);
@@ -139,7 +139,7 @@ impl Replication {
             retries: SmallVec::new(),
             fallbacks,
             hired,
-            taken_by: SmallVec::from_slice(&[site.id]),
+            taken_by: SmallVec::inline([site.id]),
             superseded_by: None,
             yields: false,
             full: 0,
@@ -289,7 +289,7 @@ impl Replication {
         // and ended.
         lost.iter().for_each(|replica| self.record_missed(replica.node, site));
         let is_kept = |replica: &&Replica| self.is_kept_for(replica.node);
-        let without: SmallVec<[Replica; 3]> = lost.iter().filter(|replica| !is_kept(replica)).copied().collect();
+        let without: SmallVec<Replica, 3> = lost.iter().filter(|replica| !is_kept(replica)).copied().collect();
         let pairs = (self.tally).take_fallbacks(&mut self.fallbacks, &without, &site.routing.share_machine());
         for &(next, replica) in &pairs {
             self.hired.push((next.node, replica.node));

@@ -13,7 +13,7 @@ use crate::site::Site;
 #[derive(Debug, Default)]
 pub(crate) struct OtherRing {
     /// The replicas that refused, each with the version of its ring at that time.
-    nodes: SmallVec<[(NodeId, u64); 3]>,
+    nodes: SmallVec<(NodeId, u64), 3>,
     /// When they are retried even if they have named no newer ring.
     until: Time,
 }
@@ -34,10 +34,10 @@ impl OtherRing {
     }
 
     /// The replicas to retry now.
-    pub(crate) fn take_due(&mut self, site: &Site) -> SmallVec<[NodeId; 3]> {
+    pub(crate) fn take_due(&mut self, site: &Site) -> SmallVec<NodeId, 3> {
         let is_due =
             |&(node, number): &(NodeId, u64)| self.until <= site.now.time || site.peers.ring_number_of(node) > number;
-        let (due, waiting): (SmallVec<_>, _) = self.nodes.iter().copied().partition(is_due);
+        let (due, waiting): (SmallVec<_, _>, _) = self.nodes.iter().copied().partition(is_due);
         self.nodes = waiting;
         due.into_iter().map(|(node, _)| node).collect()
     }

@@ -378,7 +378,7 @@ impl Updating {
         }
         self.coalesced.tell_too_early(site);
         // If several rounds have read a record, the first one's state is taken: the update was computed on it.
-        let mut found = SmallVec::<[_; 4]>::from_iter(&gathering.records);
+        let mut found = SmallVec::<_, 4>::from_iter(&gathering.records);
         found.sort_by(|a, b| a.0.cmp(&b.0));
         let written = writes.into_iter().map(|(sort, registers)| {
             let key = self.plan.key.with_sort_key(&sort);

@@ -128,7 +128,7 @@ pub(crate) fn reachable(
         return Ok(());
     }
     let mut tally = tally();
-    let away: SmallVec<[Replica; 3]> = plan.replicas.writers().filter(is_away).collect();
+    let away: SmallVec<Replica, 3> = plan.replicas.writers().filter(is_away).collect();
     let mut reachable = plan.replicas.iter().filter(|replica| !is_away(replica)).count() as u8;
     away.iter().for_each(|replica| tally.fail(replica.node));
     if !strict && !away.is_empty() {

@@ -214,7 +214,7 @@ impl Hints {
     /// `None` if none could be sent.
     fn send_batch(&mut self, replica: NodeId, records_max: usize, unseen: usize, site: &mut Site) -> Option<usize> {
         let mut records: Vec<(RecordKey, Arc<Record>)> = Vec::new();
-        let mut to: SmallVec<[NodeId; 3]> = SmallVec::new();
+        let mut to: SmallVec<NodeId, 3> = SmallVec::new();
         let mut bytes = 0;
         let mut served: Vec<(RecordKey, Arc<Record>)> = Vec::new();
         let is_replica_up = site.peers.is_up(replica);
@@ -315,12 +315,12 @@ impl Hints {
     }
 
     /// Whom to send a hint to: its replica, if that has not confirmed it, and other replicas until w would hold it.
-    fn missing(&self, replica: NodeId, key: &RecordKey, hint: &Hint, site: &Site) -> SmallVec<[NodeId; 3]> {
+    fn missing(&self, replica: NodeId, key: &RecordKey, hint: &Hint, site: &Site) -> SmallVec<NodeId, 3> {
         let replicas = site.routing.replicas_of(key);
         let mut tally = tally_of(key, &replicas, site);
         let confirmed = confirmed(key, hint, site);
         confirmed.iter().for_each(|&node| tally.count(node));
-        let mut to: SmallVec<[NodeId; 3]> = SmallVec::new();
+        let mut to: SmallVec<NodeId, 3> = SmallVec::new();
         let own = replicas.writers().filter(|other| other.node == replica);
         for other in own.chain(replicas.writers().filter(|other| other.node != replica)) {
             let is_wanted = other.node == replica || tally.verdict() != Verdict::Reached;

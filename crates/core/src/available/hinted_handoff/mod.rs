@@ -97,7 +97,7 @@ struct Hint {
     since: Wall,
     /// Replicas that have said that they hold `record` durably, and under which epoch (version in the ring) of its
     /// partition.
-    confirmed: (Epoch, SmallVec<[NodeId; 3]>),
+    confirmed: (Epoch, SmallVec<NodeId, 3>),
     /// Tries left in the current run; 0 if the hint was stored after the run began.
     tries_left: u8,
 }
@@ -126,7 +126,7 @@ struct Delivery {
     /// Bytes sent, to all who were asked.
     bytes: u64,
     /// Who was asked and has not answered.
-    waiting: SmallVec<[NodeId; 3]>,
+    waiting: SmallVec<NodeId, 3>,
     /// Some recipient did not take it.
     failed: bool,
 }

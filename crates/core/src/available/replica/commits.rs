@@ -58,7 +58,7 @@ impl LocalReplica {
     pub(super) fn share_commit(
         &mut self,
         mut job: WriteJob,
-        writes: SmallVec<[Write; 2]>,
+        writes: SmallVec<Write, 2>,
         kind: CommitKind,
         site: &mut Site,
     ) {

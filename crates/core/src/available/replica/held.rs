@@ -38,7 +38,7 @@ pub(crate) struct Held {
     /// The last commit that wrote the record; 0 if none did since it is held.
     pub last_commit: CommitId,
     /// Writes that wait for the record to be loaded.
-    pub waiting: SmallVec<[JobId; 1]>,
+    pub waiting: SmallVec<JobId, 1>,
 }
 
 #[derive(Debug, Default)]

@@ -69,7 +69,7 @@ pub(crate) struct LocalReplica {
     /// answered before older ones of synced buckets are durable.
     pub(super) unanswered: BTreeSet<CommitId>,
     /// Jobs that wait for a commit to become durable.
-    pub(super) waiting_for_commit: BTreeMap<CommitId, SmallVec<[JobId; 1]>>,
+    pub(super) waiting_for_commit: BTreeMap<CommitId, SmallVec<JobId, 1>>,
     /// Writes that wait for the backlog to drain before they are stamped, in arrival order.
     pub(super) unstamped: BTreeMap<JobId, WriteJob>,
     /// No waiting write times out before this.
@@ -335,8 +335,8 @@ impl LocalReplica {
     fn perform(&mut self, id: JobId, mut job: WriteJob, site: &mut Site) {
         let shared = shared_kind(&job, site);
         let commit = self.next_commit(shared, site);
-        let mut writes = SmallVec::<[Write; 2]>::with_capacity(job.changes.len());
-        let mut deltas: SmallVec<[Delta; 1]> = SmallVec::new();
+        let mut writes = SmallVec::<Write, 2>::with_capacity(job.changes.len());
+        let mut deltas: SmallVec<Delta, 1> = SmallVec::new();
         let mut durability = Durability::Buffered;
         let mut wait_for = 0;
         let mut results = Vec::with_capacity(if job.purpose == Purpose::Stamp {

@@ -50,7 +50,7 @@ pub(crate) struct WriteJob {
     /// The changes to make. Emptied when they are applied.
     pub changes: Vec<(RecordKey, Change)>,
     /// The records that this write keeps pinned in memory.
-    pub held: SmallVec<[RecordKey; 1]>,
+    pub held: SmallVec<RecordKey, 1>,
     /// Records still being loaded.
     pub loading: u32,
     /// The greatest stored timestamp that beats what was sent.

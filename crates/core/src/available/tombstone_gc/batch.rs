@@ -73,9 +73,9 @@ pub(super) struct GcBatch {
     pub place: Place,
     /// The place's epoch (its version in the ring) when the batch began. The batch is dropped if that changes.
     pub epoch: Epoch,
-    pub replicas: SmallVec<[NodeId; 3]>,
+    pub replicas: SmallVec<NodeId, 3>,
     /// The nodes that may keep hints for the records.
-    pub keepers: SmallVec<[NodeId; 3]>,
+    pub keepers: SmallVec<NodeId, 3>,
     pub kind: Kind,
     /// The wall clock by which the scan judged these records expired.
     pub found_at: Wall,
@@ -87,7 +87,7 @@ pub(super) struct GcBatch {
     /// When the batch began to ask about hints; for aged records, when it last asked.
     pub since: Time,
     /// The nodes that have yet to answer the last question.
-    pub waiting: SmallVec<[NodeId; 3]>,
+    pub waiting: SmallVec<NodeId, 3>,
     /// The indexes of the records that some replica could not confirm.
     pub differing: BTreeSet<u16>,
     /// Some node answered that it can't take part, or that it has hints.

@@ -50,7 +50,7 @@ pub(super) type Questions = Vec<(NodeId, GcMessage)>;
 #[derive(Debug)]
 struct Agreement {
     place: Place,
-    replicas: SmallVec<[NodeId; 3]>,
+    replicas: SmallVec<NodeId, 3>,
     message: GcMessage,
     repeats: u8,
     due: Time,
@@ -205,7 +205,7 @@ impl Lead {
     /// Asks all replicas whether they hold exactly the batch's records; false if one is away. The timeout for their
     /// answers runs from `since`.
     fn ask(&mut self, batch: &mut GcBatch, since: Time, site: &Site, questions: &mut Questions) -> bool {
-        let replicas: SmallVec<[NodeId; 3]> = batch
+        let replicas: SmallVec<NodeId, 3> = batch
             .replicas
             .iter()
             .copied()

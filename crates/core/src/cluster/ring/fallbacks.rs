@@ -8,12 +8,12 @@ use crate::cluster::ring::placement::draw;
 use crate::cluster::ring::spread::{Balance, Located, Topology};
 
 /// A partition's fallbacks as indices of nodes, best first.
-pub(super) type Fallbacks = SmallVec<[u16; 3]>;
+pub(super) type Fallbacks = SmallVec<u16, 3>;
 
 /// Chooses as many fallbacks as there are replicas, if there are enough other nodes. Each goes to the data centre, then
 /// the rack, then the machine with the fewest of the replicas and fallbacks chosen so far.
 pub(super) fn fallbacks_of(topology: &Topology, spread: &Balance, partition: usize, replicas: &[u16]) -> Fallbacks {
-    let mut chosen: SmallVec<[u16; 8]> = SmallVec::from_slice(replicas);
+    let mut chosen: SmallVec<u16, 8> = SmallVec::from(replicas);
     let place = |node: u16| &topology.nodes[usize::from(node)];
     // This hash differs from the one that broke ties between replicas, which is biased here: every node that is no
     // replica has lost by it.
@@ -33,5 +33,5 @@ pub(super) fn fallbacks_of(topology: &Topology, spread: &Balance, partition: usi
         let next = ranked.min_by(|a, b| a.0.cmp(&b.0).then(a.1.total_cmp(&b.1)));
         chosen.extend(next.map(|(_, _, node)| node));
     }
-    SmallVec::from_slice(&chosen[replicas.len()..])
+    SmallVec::from(&chosen[replicas.len()..])
 }

@@ -295,11 +295,11 @@ impl Balance {
 #[derive(Clone, Debug)]
 pub struct ReplicaCounts {
     /// The machine of each replica.
-    machines: smallvec::SmallVec<[u16; 8]>,
+    machines: smallvec::SmallVec<u16, 8>,
     /// Replicas above their machine's base, by rack.
-    extras_in_rack: smallvec::SmallVec<[u8; 64]>,
+    extras_in_rack: smallvec::SmallVec<u8, 64>,
     /// Replicas above their rack's base, by data centre.
-    extras_in_dc: smallvec::SmallVec<[u8; 16]>,
+    extras_in_dc: smallvec::SmallVec<u8, 16>,
     /// Data centres that take one of the partition's extras.
     extras: u8,
 }
@@ -308,8 +308,8 @@ impl ReplicaCounts {
     pub fn new(topology: &Topology) -> Self {
         Self {
             machines: smallvec::SmallVec::new(),
-            extras_in_rack: smallvec::smallvec![0; topology.nodes_of.len()],
-            extras_in_dc: smallvec::smallvec![0; topology.racks_of.len()],
+            extras_in_rack: smallvec::SmallVec::from_elem(0, topology.nodes_of.len()),
+            extras_in_dc: smallvec::SmallVec::from_elem(0, topology.racks_of.len()),
             extras: 0,
         }
     }

@@ -47,7 +47,7 @@ pub struct PreferenceList {
     /// The N replicas.
     pub replicas: Replicas,
     /// The fallbacks for unreachable replicas, best first: distinct other nodes, at most N.
-    pub fallbacks: SmallVec<[NodeId; 4]>,
+    pub fallbacks: SmallVec<NodeId, 4>,
 }
 
 /// One state of the cluster, indexed for fast lookup. Clients and peers may name partitions or buckets that don't

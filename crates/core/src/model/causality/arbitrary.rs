@@ -236,7 +236,7 @@ pub(crate) fn siblings_record() -> impl Strategy<Value = SiblingsRecord> {
         moments,
     );
     parts.prop_map(|(seen, siblings, marks, moments)| {
-        let siblings: SmallVec<[(Dot, Version); 1]> = siblings.into_iter().collect();
+        let siblings: SmallVec<(Dot, Version), 1> = siblings.into_iter().collect();
         let mut growth = Growth::default();
         if !seen.vector().is_empty() {
             for (which, at) in moments.iter() {

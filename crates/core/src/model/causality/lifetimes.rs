@@ -4,7 +4,7 @@
 
 use std::borrow::Cow;
 
-use smallvec::smallvec;
+use smallvec::SmallVec;
 
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::{Hlc, Wall};
@@ -47,7 +47,7 @@ impl LwwRecord {
         }
         let dues = observed.map(|writes| {
             Some(Writes {
-                dues: smallvec![writes.due_to_spread(lifetime, wall)?],
+                dues: SmallVec::inline([writes.due_to_spread(lifetime, wall)?]),
                 ..Writes::default()
             })
         });

@@ -5,7 +5,7 @@
 //!
 //! A replica *stamps* a write by giving it a [`Dot`], its unique id. A write is *live* until another one replaces it.
 
-use smallvec::{SmallVec, smallvec};
+use smallvec::SmallVec;
 use twox_hash::XxHash3_64;
 
 use crate::base::id::ClientRequestId;
@@ -81,7 +81,7 @@ pub enum Earlier<'a> {
     OtherRequest,
 }
 
-pub(crate) type Dots = SmallVec<[Dot; 2]>;
+pub(crate) type Dots = SmallVec<Dot, 2>;
 
 /// The write that one request made, at all replicas that stamped it.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -173,7 +173,7 @@ impl RequestRecords {
     pub(crate) fn stampings_of(&self, dot: Dot) -> Stampings {
         let Some(own) = self.as_slice().iter().find(|request| request.dot == dot) else {
             return Stampings {
-                dots: smallvec![dot],
+                dots: SmallVec::inline([dot]),
                 is_replaced: false,
             };
         };
@@ -181,7 +181,7 @@ impl RequestRecords {
         let marks = self.as_slice().iter();
         let stamped = marks.filter(|request| request.id == own.id && request.body == own.body);
         let replaced = self.replaced().iter().filter(|old| old.hash == hash);
-        let mut uses: SmallVec<[(Wall, Option<Dot>); 4]> = stamped
+        let mut uses: SmallVec<(Wall, Option<Dot>), 4> = stamped
             .map(|request| (request.at(), Some(request.dot)))
             .chain(replaced.map(|old| (old.at(), None)))
             .collect();
@@ -278,8 +278,8 @@ fn counts(at: Wall, later: Wall) -> bool {
 
 /// XXH3-64 of `body u64 LE ‖ id`: stored, so the same for ever.
 fn request_hash(id: &ClientRequestId, body: u64) -> u64 {
-    let mut bytes: SmallVec<[u8; 72]> = SmallVec::from_slice(&body.to_le_bytes());
-    bytes.extend_from_slice(id.as_str().as_bytes());
+    let mut bytes: SmallVec<u8, 72> = SmallVec::inline(body.to_le_bytes());
+    bytes.extend_from_slice_copy(id.as_str().as_bytes());
     XxHash3_64::oneshot(&bytes)
 }
 

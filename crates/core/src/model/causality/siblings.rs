@@ -38,7 +38,7 @@ pub struct SiblingsRecord {
     /// All writes this record knows of.
     pub seen: Context,
     /// The versions that nothing seen has replaced, by dot.
-    pub siblings: SmallVec<[(Dot, Version); 1]>,
+    pub siblings: SmallVec<(Dot, Version), 1>,
     /// Answered client request ids.
     pub marks: RequestRecords,
     /// When the entries of `seen` last grew. It is recorded only for long contexts.

@@ -26,7 +26,7 @@ const KIND_CLOCK: u8 = 1;
 const CHECKSUM_BYTES: usize = 4;
 const RAW_BYTES_MAX: usize = CONTEXT_TOKEN_CHARS_MAX / 4 * 3;
 
-type Raw = SmallVec<[u8; 128]>;
+type Raw = SmallVec<u8, 128>;
 
 /// What a client has seen of a key.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -89,7 +89,7 @@ pub fn encode_into(context: &ClientContext, seal: &Seal, out: &mut String) {
     let mut raw = Raw::new();
     raw.push(VERSION << 4 | kind_of(context));
     push_body(context, &mut raw);
-    raw.extend_from_slice(&seal.of(&raw));
+    raw.extend_from_slice_copy(&seal.of(&raw));
     URL_SAFE_NO_PAD.encode_string(raw, out);
 }
 
@@ -146,10 +146,10 @@ fn read(raw: &[u8], unseal: impl Fn(&[u8]) -> Result<&[u8], TokenError>) -> Resu
 /// Appends the form that nodes send to one another.
 pub(crate) fn push_raw(context: &ClientContext, out: &mut Raw) {
     let start = out.len();
-    out.extend_from_slice(&[VERSION_UNSEALED, kind_of(context)]);
+    out.extend_from_slice_copy(&[VERSION_UNSEALED, kind_of(context)]);
     push_body(context, out);
     let checksum = crc32c(&out[start..]);
-    out.extend_from_slice(&checksum.to_le_bytes());
+    out.extend_from_slice_copy(&checksum.to_le_bytes());
 }
 
 /// Reads what [`push_raw`] wrote.
@@ -170,7 +170,7 @@ fn kind_of(context: &ClientContext) -> u8 {
 
 fn push_body(context: &ClientContext, out: &mut Raw) {
     match context {
-        ClientContext::Clock(hlc) => out.extend_from_slice(&hlc.0.to_le_bytes()),
+        ClientContext::Clock(hlc) => out.extend_from_slice_copy(&hlc.0.to_le_bytes()),
         ClientContext::Dots(context) => push_dots(context, out),
     }
 }

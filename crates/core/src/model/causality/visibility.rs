@@ -18,7 +18,7 @@ pub(crate) struct FieldFilter {
     /// All others are hidden up to this one.
     pub floor: Hlc,
     /// The clock of each node's last write that is gone, if any is.
-    gone: SmallVec<[(NodeId, Hlc); 2]>,
+    gone: SmallVec<(NodeId, Hlc), 2>,
     wall: Wall,
 }
 

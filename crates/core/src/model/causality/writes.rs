@@ -64,7 +64,7 @@ pub struct Writes {
     /// In a field's share: the last step that the expiry of its hash was seen to hide. A renewal may bring it back.
     pub expired: Step,
     /// The newest first. Each covers more than the one before it, and more than is taken.
-    pub dues: SmallVec<[Due; 1]>,
+    pub dues: SmallVec<Due, 1>,
 }
 
 impl Writes {
@@ -73,7 +73,7 @@ impl Writes {
     pub(crate) fn under(lifetime: Lifetime, up_to: Step) -> Self {
         Self {
             written: up_to,
-            dues: SmallVec::from_buf([Due { lifetime, up_to }]),
+            dues: SmallVec::inline([Due { lifetime, up_to }]),
             ..Self::default()
         }
     }
@@ -92,7 +92,7 @@ impl Writes {
         self.written = self.written.max(other.written);
         self.taken = self.taken.max(other.taken);
         self.expired = self.expired.max(other.expired);
-        self.dues.extend_from_slice(&other.dues);
+        self.dues.extend_from_slice_copy(&other.dues);
         self.settle();
     }
 

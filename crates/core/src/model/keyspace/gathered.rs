@@ -234,10 +234,10 @@ pub(crate) fn records_wanted(head: &RecordKey, want: &Want) -> ReadWant {
         Want::Fields(fields) => {
             let mut keys = Vec::with_capacity(1 + fields.len());
             keys.push(head.clone());
-            let mut sort_key = SmallVec::<[u8; 64]>::from_slice(&[FIELD_PREFIX]);
+            let mut sort_key = SmallVec::<u8, 64>::inline([FIELD_PREFIX]);
             for field in fields.iter().filter(|field| field.len() <= SORT_KEY_BYTES_MAX) {
                 sort_key.truncate(1);
-                sort_key.extend_from_slice(field);
+                sort_key.extend_from_slice_copy(field);
                 keys.push(head.with_sort_key(&sort_key));
             }
             keys.sort_unstable();

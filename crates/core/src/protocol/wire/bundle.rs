@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use prost::Message as _;
-use smallvec::smallvec;
+use smallvec::SmallVec;
 
 use crate::base::cursor::{Cursor, Malformed, push_bytes, push_varint};
 use crate::base::id::{BucketId, Epoch, NodeId, OpId, PartitionId};
@@ -158,7 +158,7 @@ fn short(form: u8, cursor: &mut Cursor<'_>) -> Result<Message, Malformed> {
             op: Some(op),
             attempt,
             epoch: Epoch(cursor.varint()?),
-            sessions: smallvec![(NodeId(number(cursor)?), cursor.u64()?)],
+            sessions: SmallVec::inline([(NodeId(number(cursor)?), cursor.u64()?)]),
             fallback_for: None,
             space: Space::of_write(bool::unpack(cursor)?),
             records: records(cursor)?,

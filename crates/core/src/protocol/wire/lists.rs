@@ -103,7 +103,7 @@ pub(super) fn push_sessions(sessions: &[(NodeId, u64)]) -> Bytes {
 }
 
 /// Decodes the session token of each receiver.
-pub(super) fn sessions(list: &Bytes) -> Result<SmallVec<[(NodeId, u64); 3]>, Malformed> {
+pub(super) fn sessions(list: &Bytes) -> Result<SmallVec<(NodeId, u64), 3>, Malformed> {
     let mut cursor = Cursor::new(list);
     let mut sessions = SmallVec::with_capacity(list.len() / SESSION_BYTES);
     while cursor.left() > 0 {

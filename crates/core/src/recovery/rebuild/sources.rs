@@ -75,7 +75,7 @@ pub(super) struct Sources {
     /// All sources were read before, and too few were complete.
     is_repeated: bool,
     /// Replicas that have not been read to their end; one that is being read comes first.
-    sources: SmallVec<[Source; 3]>,
+    sources: SmallVec<Source, 3>,
     /// One of the replicas that were read was complete.
     has_complete_copy: bool,
     pub gap: Gap,
@@ -102,7 +102,7 @@ impl Sources {
     pub(crate) fn new(place: Place, aim: Aim, site: &Site) -> Self {
         let replicas = site.routing.replicas(place);
         let own_dc = site.routing.own_dc();
-        let mut others: SmallVec<[_; 3]> = replicas
+        let mut others: SmallVec<_, 3> = replicas
             .iter()
             .filter(|replica| site.peers.is_known(replica.node))
             .collect();

@@ -86,7 +86,7 @@ pub struct Trees {
     records_per_tree: BTreeMap<TreeSet, usize>,
     groups: BTreeMap<BucketId, TreeSet>,
     /// What each commit in flight will change once it is durable.
-    pending: BTreeMap<CommitId, SmallVec<[Delta; 1]>>,
+    pending: BTreeMap<CommitId, SmallVec<Delta, 1>>,
     /// The one count that is under way.
     count: Option<Count>,
     partitions: Partitions,
@@ -275,7 +275,7 @@ impl Trees {
     }
 
     /// Records writes of a commit that the store is asked for. Their `deltas` are applied once it is durable.
-    pub(crate) fn on_asked(&mut self, commit: CommitId, deltas: SmallVec<[Delta; 1]>) {
+    pub(crate) fn on_asked(&mut self, commit: CommitId, deltas: SmallVec<Delta, 1>) {
         if deltas.is_empty() {
             return;
         }

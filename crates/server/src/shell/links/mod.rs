@@ -237,7 +237,7 @@ impl Links {
     /// Like [`Self::send`], but a message with secrets of the cluster goes only over TLS, to peers that take nothing
     /// else. For other peers it is dropped.
     #[must_use]
-    pub fn send_guarded(&mut self, to: &[NodeId], envelope: &Envelope, cluster: &Cluster) -> SmallVec<[NodeId; 3]> {
+    pub fn send_guarded(&mut self, to: &[NodeId], envelope: &Envelope, cluster: &Cluster) -> SmallVec<NodeId, 3> {
         if !envelope.message.has_secrets(cluster) {
             return self.send(to, envelope);
         }
@@ -260,12 +260,12 @@ impl Links {
     /// Queues a message for each of these nodes, encoding it once. Reports those whose queue is too long for it, or all
     /// if it is too long for a frame.
     #[must_use]
-    pub fn send(&mut self, to: &[NodeId], envelope: &Envelope) -> SmallVec<[NodeId; 3]> {
+    pub fn send(&mut self, to: &[NodeId], envelope: &Envelope) -> SmallVec<NodeId, 3> {
         let mut refused = SmallVec::new();
         self.scratch.clear();
         if let Err(error) = encode_frame(envelope, &mut self.scratch) {
             tracing::error!(%error, "a message could not be sent");
-            return SmallVec::from_slice(to);
+            return SmallVec::from(to);
         }
         let urgency = envelope.message.urgency();
         for node in to {

@@ -40,7 +40,7 @@ enum Record {
 }
 
 struct Long {
-    name: SmallVec<[u8; 24]>,
+    name: SmallVec<u8, 24>,
     value: Bytes,
 }
 
@@ -60,7 +60,7 @@ impl Record {
     }
 
     fn long(name: &[u8], value: Bytes) -> Self {
-        let name = SmallVec::from_slice(name);
+        let name = SmallVec::from(name);
         Self::Long(Box::new(Long { name, value }))
     }
 }

@@ -174,7 +174,7 @@ impl ReadRound {
             self.spares_due = Time(site.now.time.0 + self.spares.after_us);
             site.looks.insert(self.spares_due, self.meta.id);
         }
-        let ask: SmallVec<[NodeId; 3]> = reachable.iter().map(|replica| replica.node).collect();
+        let ask: SmallVec<NodeId, 3> = reachable.iter().map(|replica| replica.node).collect();
         site.stats.remote_reads += u64::from(ask.iter().any(|node| *node != site.id));
         site.stats.reads_held_back += u64::from(!self.spares.slow.is_empty());
         site.ask_reads(&ask, self.attempt, &self.want);
@@ -251,7 +251,7 @@ impl ReadRound {
             // It may hold hints for any replica, so its answer counts in its own data centre.
             self.tally.add_fallback(*fallback, fallback.dc);
         }
-        let ask: SmallVec<[NodeId; 3]> = fallbacks.iter().map(|fallback| fallback.node).collect();
+        let ask: SmallVec<NodeId, 3> = fallbacks.iter().map(|fallback| fallback.node).collect();
         site.ask_reads(&ask, self.attempt, &self.want);
     }
 
@@ -291,7 +291,7 @@ impl ReadRound {
         };
         if is_needed {
             let nodes = spares.nodes.iter().copied();
-            let useful = SmallVec::<[_; 4]>::from_iter(nodes.filter(|node| self.matters(site.routing.dc_of(*node))));
+            let useful = SmallVec::<_, 4>::from_iter(nodes.filter(|node| self.matters(site.routing.dc_of(*node))));
             self.call(&useful, site);
         }
     }
@@ -300,7 +300,7 @@ impl ReadRound {
     fn call_for_repair(&mut self, site: &mut Site) {
         let spares = &self.spares;
         let prompt = spares.nodes.iter().copied().filter(|node| !spares.slow.contains(node));
-        self.call(&SmallVec::<[_; 4]>::from_iter(prompt), site);
+        self.call(&SmallVec::<_, 4>::from_iter(prompt), site);
     }
 
     fn call(&mut self, nodes: &[NodeId], site: &mut Site) {

@@ -77,7 +77,7 @@ impl ReadRound {
 
     /// Sends the records to the replicas that lack one of them, and counts the others as holders.
     fn write_back(&self, records: &Records, mut holders: Tally, site: &mut Site) -> Tally {
-        let mut to: SmallVec<[NodeId; 3]> = SmallVec::new();
+        let mut to: SmallVec<NodeId, 3> = SmallVec::new();
         for replica in self.replicas.writers() {
             let answer = self.answers.iter().find(|answer| answer.0 == replica.node);
             if answer.is_some_and(|answer| records.iter().all(|record| self.holds(&answer.1, record))) {

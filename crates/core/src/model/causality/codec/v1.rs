@@ -57,7 +57,7 @@ const ACTOR_BYTES_MIN: usize = 13;
 const DOT_BYTES_MIN: usize = 2;
 const SIBLING_BYTES_MIN: usize = DOT_BYTES_MIN + 9;
 
-pub(super) type Actors = SmallVec<[ActorId; 4]>;
+pub(super) type Actors = SmallVec<ActorId, 4>;
 
 /// A little more than the stored form takes.
 pub(super) fn bytes_expected(record: &Record) -> usize {
@@ -264,7 +264,7 @@ pub(super) fn read_siblings(
 ) -> Result<(SiblingsRecord, Table), Malformed> {
     let (seen, Table { actors, mut used }) = read_context(cursor)?;
     let count = cursor.count(SIBLING_BYTES_MIN)?;
-    let mut siblings: SmallVec<[(Dot, Version); 1]> = SmallVec::with_capacity(count);
+    let mut siblings: SmallVec<(Dot, Version), 1> = SmallVec::with_capacity(count);
     for _ in 0..count {
         let dot = read_indexed(cursor, &actors, &mut used)?;
         if dot.counter == 0 || siblings.last().is_some_and(|last| last.0 >= dot) {
@@ -427,7 +427,7 @@ pub(crate) fn push_context(context: &Context, actors: &Actors, out: &mut impl Si
 /// The decoded actor table, and which of its actors have been referred to.
 pub(crate) struct Table {
     pub(crate) actors: Actors,
-    pub(crate) used: SmallVec<[bool; 8]>,
+    pub(crate) used: SmallVec<bool, 8>,
 }
 
 pub(crate) fn read_context(cursor: &mut Cursor<'_>) -> Result<(Context, Table), Malformed> {
