@@ -8,7 +8,7 @@ use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU16, Ordering};
 
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use serde_json::Value;
 use tempfile::TempDir;
 use torc_core::base::id::Token;
@@ -22,7 +22,7 @@ pub const MIGRATE: &str = env!("CARGO_BIN_EXE_torc-migrate");
 pub const WRITTEN_BASE_PORT: u16 = 10_000;
 
 /// `expected.json`: what the old release has said before it was stopped.
-#[derive(Default, Serialize, Deserialize)]
+#[derive(Default, Deserialize)]
 pub struct Expected {
     /// By question.
     pub answers: BTreeMap<String, Value>,

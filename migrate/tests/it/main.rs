@@ -6,4 +6,3 @@ mod fixture;
 mod node;
 mod refusals;
 mod served;
-mod writing;

@@ -1,4 +1,4 @@
-//! A running node of either release, and what clients ask of it.
+//! A running node, and what clients ask of it.
 
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};

@@ -26,8 +26,12 @@ pub enum UpgradeCommand {
 }
 
 pub(super) fn run(command: &UpgradeCommand, session: &mut Session) -> Result<(), Failure> {
-    let upgrade = session.cluster()?.upgrade;
-    let is_old_node = upgrade.as_ref().is_some_and(is_of_earlier_release);
+    let Some(upgrade) = session.cluster()?.upgrade else {
+        let text = "this node's release is too old for a rolling upgrade, or a hold; stop all nodes, and then start \
+                    them on this release";
+        return Err(Failure::local("change_refused", text));
+    };
+    let is_old_node = is_of_earlier_release(&upgrade);
     let path = match command {
         UpgradeCommand::Hold if is_old_node => return hold_at_old_node(session),
         UpgradeCommand::Hold => "/v1/cluster/upgrade/hold",
@@ -37,7 +41,7 @@ pub(super) fn run(command: &UpgradeCommand, session: &mut Session) -> Result<(),
         }
         UpgradeCommand::Finalize(consent) => {
             // The command has no plan to show and only one effect, so a script is not asked.
-            let is_final = upgrade.is_some_and(|upgrade| upgrade.state == UpgradeState::Final);
+            let is_final = upgrade.state == UpgradeState::Final;
             if std::io::stdin().is_terminal() && !session.json && !is_final {
                 consent.ask(
                     "No node can go back to the previous release afterwards. Finalize?",

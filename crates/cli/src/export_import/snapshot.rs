@@ -24,9 +24,8 @@ use crate::session::Session;
 use crate::terminal::note;
 
 /// The warning for an export that got no snapshot.
-pub(crate) const NO_SNAPSHOT: &str = "the node runs a release before 0.6.0, so consistent buckets and tables are read page by \
-                               page, and may lack what changes meanwhile; for the state of one moment, export at an \
-                               upgraded node";
+pub(crate) const NO_SNAPSHOT: &str = "the node runs a release before 0.6.0, so consistent buckets and tables are read \
+    page by page, and may lack what changes meanwhile; for the state of one moment, export at an upgraded node";
 
 /// After this time the user is told why no record is written yet.
 const SILENCE_MAX: Duration = Duration::from_secs(5);

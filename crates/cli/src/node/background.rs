@@ -20,6 +20,7 @@ enum Work {
     /// Hinted handoff: delivering hints to their replicas
     Hints,
     /// Comparing Merkle trees with the other replicas
+    #[value(alias = "anti_entropy")]
     AntiEntropy,
     /// Verifying what is on disk
     Scrub,

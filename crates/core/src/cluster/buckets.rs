@@ -331,6 +331,14 @@ impl Cluster {
         matches!(wanted, Wanted::Copies(_)) || wanted.placed(&self.holders()) == wanted.copies()
     }
 
+    /// Gives a new bucket the default of `ttl_for`, unless [`Self::apply`] would refuse the bucket for that: a dead
+    /// member of an old release must not prevent every new bucket.
+    pub fn let_ttl_cover_all(&self, bucket: &mut Bucket) {
+        if self.has_feature(features::RELEASE_0_5) {
+            bucket.let_ttl_cover_all();
+        }
+    }
+
     /// Checks that the cluster has the features that the bucket's settings need.
     fn check_features(&self, bucket: &Bucket) -> Result<(), Flaw> {
         let has_size = bucket.size != Size::default();

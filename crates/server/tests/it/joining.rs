@@ -304,7 +304,7 @@ fn a_node_does_not_believe_the_reply_of_a_release_that_is_too_old() {
         let (mut called, _) = listener.accept().expect("the node calls");
         called.write_all(&frame).expect("it is short");
         called.read_to_end(&mut Vec::new()).expect("the node hangs up");
-        cluster[1].log().contains("speaks protocol 1")
+        cluster[1].log().contains("too old to serve beside this one")
     });
 }
 

@@ -1,5 +1,5 @@
-//! Checks that nothing is sent or stored that the previous release could not read, until the upgrade is final. Its nodes
-//! run the current code here, which understands every message.
+//! Checks that nothing is sent or stored that the previous release could not read, until the upgrade is final. Its
+//! nodes run the current code here, which understands every message.
 
 use torc_core::base::features;
 use torc_core::cluster::Cluster;

@@ -200,7 +200,6 @@ mod tests {
 
     use super::*;
     use crate::base::testing::directory;
-    use crate::tables::tests::with_blob_files;
     use crate::tables::tree::RUNS_MAX;
 
     fn new_tables() -> (TempDir, Tables) {
@@ -248,7 +247,8 @@ mod tests {
     #[test]
     #[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
     fn files_of_values_shrink_once_a_quarter_is_garbage_and_less_asks_for_no_merge_again() {
-        let (_dir, tables) = with_blob_files(&[]);
+        let dir = directory();
+        let tables = Tables::open_as(dir.path(), 1 << 20, true).expect("new");
         let tables = &tables;
         write(tables, 0..400, 100_000);
         for (replaced, left_mb) in [(0..80, 40), (80..200, 20), (200..400, 0)] {

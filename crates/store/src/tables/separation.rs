@@ -36,7 +36,10 @@ pub(super) struct Separation<'a> {
 impl<'a> Separation<'a> {
     /// `None` unless the tree uses value files. Only one may exist at a time.
     pub(super) fn begin(tree: &'a Tree) -> Option<Self> {
-        let folder = tree.values.as_deref().filter(|_| !tree.writes_blob_files)?;
+        if tree.writes_blob_files {
+            return None;
+        }
+        let folder = tree.values.as_deref()?;
         Some(Self {
             folder,
             open: None,

@@ -119,10 +119,17 @@ mod tests {
     use bytes::BytesMut;
 
     use crate::base::cursor::crc32c;
-    use crate::cluster::handshake::Reply;
-    use crate::cluster::handshake::tests::{CLUSTER_ID, joiner, member, snapshot, tls_only};
+    use crate::cluster::handshake::tests::{self, CLUSTER_ID, joiner, snapshot, tls_only};
+    use crate::cluster::handshake::{Hello, Reply};
     use crate::cluster::ring::Ring;
     use crate::protocol::wire::{Frame, FrameDecoder, HEADER_BYTES, WireError, encode_hello_frame, encode_reply_frame};
+
+    /// A member with only the first feature, as the golden bytes have it.
+    fn member(number: u32, ring: u64, to: Option<u32>) -> Hello {
+        let mut hello = tests::member(number, ring, to);
+        hello.member.features = 1;
+        hello
+    }
 
     fn framed(reply: &Reply) -> BytesMut {
         let mut frame = BytesMut::new();
@@ -174,7 +181,6 @@ mod tests {
         );
     }
 
-    /// Older releases skip the last field, whose tag they don't know.
     #[test]
     fn a_hello_with_a_machine_ends_with_these_bytes_for_ever() {
         let mut hello = member(1, 5, Some(2));

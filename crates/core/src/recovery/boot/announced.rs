@@ -2,8 +2,7 @@
 //! and a crash loop uses those up within minutes. A peer that has missed them all would take the disk for a restored
 //! one, and if most nodes were taken so, every Raft group would lose its majority.
 //!
-//! The nonces are stored as this node's memory of a peer with its own id and no nonce. Release 0.4.0 ignores
-//! that, so the store repeats them in a form that it reads (`store/src/metadata.rs`).
+//! The nonces are stored as this node's memory of a peer with its own id and no nonce.
 
 use crate::base::id::NodeId;
 use crate::model::storage::{BootState, HEARD_MAX, Meta, PeerMemory, StoreOp};

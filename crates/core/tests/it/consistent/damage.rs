@@ -102,7 +102,8 @@ fn a_lost_record_keeps_no_member_that_is_behind_from_getting_the_others() {
     cluster.bring_back(behind);
     cluster.run_until(|cluster| cluster.disks[&behind].records.len() > 1_500 && cluster.copy(behind).is_caught_up);
     assert_eq!(cluster.call(behind, "GET b"), Ok(Reply::bulk("4")));
-    assert!(matches!(cluster.losses(), (1, 1..)));
+    assert_eq!(cluster.losses(), (2, 2), "both members report the record");
+    assert_eq!(cluster.disks[&behind].damaged, cluster.disks[&good].damaged);
 }
 
 /// Nobody knows which keys the block held, so going on would show them as absent.

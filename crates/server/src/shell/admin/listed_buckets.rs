@@ -216,7 +216,7 @@ fn is_as_listed(bucket: &Bucket, listed: &Bucket) -> bool {
 /// The command that creates the bucket, or why the group would refuse it.
 async fn creation_of(shell: &Shell, bucket: &Bucket, cluster: &Arc<Cluster>) -> Result<Command, String> {
     let mut bucket = bucket.clone();
-    bucket.let_ttl_cover_all();
+    cluster.let_ttl_cover_all(&mut bucket);
     let cluster = Arc::clone(cluster);
     let stamp = revision_stamp(shell);
     stamp(&mut bucket, &cluster);

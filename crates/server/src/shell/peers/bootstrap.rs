@@ -135,8 +135,10 @@ pub fn resume(config: &Config, id: NodeId, cluster: &Cluster) -> anyhow::Result<
              and join anew"
         );
     }
-    if cluster.to_end_earlier_hold().is_some() && !cluster.allows_rolling_upgrade() {
-        tracing::warn!("this start ends the hold of the upgrade to 0.5.0: the cluster can't go back to 0.4.0 any more");
+    if !cluster.allows_rolling_upgrade() && (config.upgrade_hold || cluster.to_end_earlier_hold().is_some()) {
+        tracing::warn!(
+            "this start ends any hold that led back to 0.4.0: no release before 0.5.0 opens this directory any more"
+        );
     }
     if config.upgrade_hold && cluster.upgrade(true) == Upgrade::Final {
         tracing::warn!("`upgrade_hold` has no effect until the next release: the upgrade to this one is final");

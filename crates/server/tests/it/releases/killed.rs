@@ -42,13 +42,13 @@ struct Expected {
 }
 
 #[test]
-#[ignore = "takes seconds: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn the_killed_cluster_of_0_3_0_finishes_its_work() {
     open_and_finish("0.3.0", "killed");
 }
 
 #[test]
-#[ignore = "takes seconds: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn the_killed_cluster_of_0_4_0_finishes_its_work() {
     open_and_finish("0.4.0", "killed");
 }
@@ -87,6 +87,11 @@ fn open_and_finish(release: &str, name: &str) {
     }
     eventually("the upgrade waits only for the dead member", WAIT, || {
         nodes[0].json("/v1/cluster")["upgrade"]["waits_for"] == json!(["n4"])
+    });
+
+    eventually("a bucket is created although a member is dead", WAIT, || {
+        torc(&nodes[0], "bucket create plain --conflict lww");
+        nodes[0].get("/v1/buckets/plain").status == 200
     });
 
     restart_together(&mut nodes, dir);

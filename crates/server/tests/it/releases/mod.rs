@@ -1,5 +1,5 @@
-//! The two promises, held against the files in `releases/`: what the previous release offered is still offered, and what
-//! any release stored opens whole.
+//! The two promises, held against the files in `releases/`: what the previous release offered is still offered, and
+//! what any release stored opens whole.
 
 mod etcd;
 mod etcd_and_counters;

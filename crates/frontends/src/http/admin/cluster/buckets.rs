@@ -154,7 +154,7 @@ impl BucketChange {
             // defaults.
             None if let Some(unused) = cluster.unused_named(name) => {
                 let wanted = self.settings.wanted(cluster.wanted_by_unused())?;
-                Ok(cluster.to_create(self.settings.new_bucket(&unused)?, wanted))
+                Ok(cluster.to_create(self.settings.new_bucket(&unused, cluster)?, wanted))
             }
             None if self.must_exist => Err(Problem::no_such_bucket(name)),
             None => {
@@ -163,7 +163,7 @@ impl BucketChange {
                     Some(BucketMode::Consistent) => Bucket::consistent(BucketId(0), name),
                     Some(_) | None => Bucket::available(BucketId(0), name, Conflict::Siblings),
                 };
-                let mut bucket = self.settings.new_bucket(&defaults)?;
+                let mut bucket = self.settings.new_bucket(&defaults, cluster)?;
                 bucket.set_base_revision(self.from.unwrap_or(0));
                 let wanted = self.settings.wanted(Wanted::Copies(bucket.n))?;
                 Ok(cluster.to_create(bucket, wanted))
@@ -191,12 +191,12 @@ impl BucketSettings {
     }
 
     /// A bucket to create, with these settings in place of the defaults.
-    fn new_bucket(&self, defaults: &Bucket) -> Result<Bucket, Problem> {
+    fn new_bucket(&self, defaults: &Bucket, cluster: &Cluster) -> Result<Bucket, Problem> {
         let mut bucket = self.over(defaults)?;
         // An import sends what GET has shown of a bucket, which has both counts and leaves out the `ttl_for` values.
         let is_as_shown = self.n.is_some() && self.n_wanted.is_some();
         if self.ttl_for.is_none() && !is_as_shown {
-            bucket.let_ttl_cover_all();
+            cluster.let_ttl_cover_all(&mut bucket);
         }
         Ok(bucket)
     }
