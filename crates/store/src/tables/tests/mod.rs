@@ -51,7 +51,7 @@ fn new(texts: &[&str]) -> (TempDir, Tables) {
 }
 
 /// As [`new`], but long values go into blob files, as in format 8.
-fn with_blob_files(texts: &[&str]) -> (TempDir, Tables) {
+pub(crate) fn with_blob_files(texts: &[&str]) -> (TempDir, Tables) {
     new_as(true, texts)
 }
 
