@@ -24,27 +24,13 @@ const SILENCE_MAX: Duration = Duration::from_secs(20);
 /// Each reply to these commands is an integer, a status or an error.
 const REPLY_BYTES_MAX: u64 = 64 << 10;
 
-trait Stream: Read + Write {}
+pub(super) trait Stream: Read + Write {}
 impl<T: Read + Write> Stream for T {}
 type Connection = BufReader<Box<dyn Stream>>;
 
 /// Writes the rows, and leaves in `rows` those that are not known to be written.
 pub(crate) fn write(rows: &mut Vec<Row>, bucket: &Bucket, session: &mut Session) -> Result<(), Failure> {
-    // This request fails over to a node that answers, whose Redis port is then used.
-    session.call(Intent::Read, Method::GET, "/healthz", &[], Bytes::new(), &[200])?;
-    let address = redis_port(session).ok_or_else(|| {
-        let text = "--hash needs the node's Redis port, which the admin socket does not lead to; use --profile";
-        Failure::local("bad_request", text)
-    })?;
-    let mut connection = open(&address, session.nodes.credentials(), bucket).map_err(|error| {
-        let text = format!("--hash needs the node's Redis port, and {address} does not serve as that: {error}");
-        // If the node has just died, the next attempt goes to another.
-        let is_gone = session
-            .call(Intent::Read, Method::GET, "/healthz", &[], Bytes::new(), &[200])
-            .is_err()
-            || redis_port(session).as_ref() != Some(&address);
-        Failure::local(if is_gone { "unavailable" } else { "unreachable" }, text)
-    })?;
+    let (address, mut connection) = connect(bucket, session)?;
     let errors = exchange(&mut connection, rows, bucket).map_err(|error| {
         let message = format!("the connection to {address} was lost: {error}");
         Failure::told(json!({"error": "connection_lost", "message": message, "outcome": "unknown"}))
@@ -56,6 +42,26 @@ pub(crate) fn write(rows: &mut Vec<Row>, bucket: &Bucket, session: &mut Session)
     let mut errors = errors.iter();
     rows.retain(|_| errors.next().is_none_or(Option::is_some));
     failure.map_or(Ok(()), Err)
+}
+
+/// Connects to the Redis port of a node that answers.
+pub(super) fn connect(bucket: &Bucket, session: &mut Session) -> Result<(Endpoint, Connection), Failure> {
+    // This request fails over to a node that answers, whose Redis port is then used.
+    session.call(Intent::Read, Method::GET, "/healthz", &[], Bytes::new(), &[200])?;
+    let address = redis_port(session).ok_or_else(|| {
+        let text = "--hash needs the node's Redis port, which the admin socket does not lead to; use --profile";
+        Failure::local("bad_request", text)
+    })?;
+    let connection = open(&address, session.nodes.credentials(), bucket).map_err(|error| {
+        let text = format!("--hash needs the node's Redis port, and {address} does not serve as that: {error}");
+        // If the node has just died, the next attempt goes to another.
+        let is_gone = session
+            .call(Intent::Read, Method::GET, "/healthz", &[], Bytes::new(), &[200])
+            .is_err()
+            || redis_port(session).as_ref() != Some(&address);
+        Failure::local(if is_gone { "unavailable" } else { "unreachable" }, text)
+    })?;
+    Ok((address, connection))
 }
 
 /// The Redis port of the node that was asked last.

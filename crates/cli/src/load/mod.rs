@@ -178,7 +178,10 @@ struct Bucket {
     /// The bucket consists of several Raft groups, so rows are sorted to touch few of them in a batch.
     is_split: bool,
     value_bytes_max: usize,
+    /// The size at which the bucket refuses writes.
+    bytes_max: Option<u64>,
     w: Option<String>,
+    default_w: String,
 }
 
 /// The file, which can be read any number of times.
@@ -268,6 +271,13 @@ fn load_rows(bucket: &str, input: &Input, session: &mut Session) -> Result<(), F
         summary["notes"] = notes.into();
     }
     if args.check {
+        let tried = values::try_without_writing(&bucket, args.hash, session);
+        tried
+            .and_then(|()| match args.hash {
+                true => hashes::connect(&bucket, session).map(drop),
+                false => Ok(()),
+            })
+            .map_err(before_anything)?;
         session.tell(&summary, &format!("{count} records can be loaded; nothing was written"));
         return Ok(());
     }
@@ -317,7 +327,9 @@ impl Bucket {
             is_consistent,
             is_split: settings.groups.is_some(),
             value_bytes_max: settings.value_bytes_max as usize,
+            bytes_max: (settings.bytes_max).filter(|_| settings.eviction.is_none_or(|policy| policy == "noeviction")),
             w: args.w.clone(),
+            default_w: settings.w,
         })
     }
 
@@ -400,11 +412,13 @@ impl Input<'_> {
     fn check(&self, bucket: &Bucket) -> Result<CheckedRows, Failure> {
         let mut duplicates = Duplicates::new();
         let mut progress = ProgressMeter::new("checked", None);
+        let mut bytes = 0;
         let read = self.read(|number, row| {
             if number % BATCH_ROWS as u64 == 0 && number > 0 {
                 progress.add(BATCH_ROWS as u64, 0);
             }
             bucket.check(&row).map_err(|flaw| self.refuse(flaw))?;
+            bytes += size(&row);
             duplicates.add(&row).map_err(no_space)
         });
         progress.finish(true);
@@ -417,11 +431,30 @@ impl Input<'_> {
         {
             self.name_conflict(earlier, later)?;
         }
+        if let Some(bytes_max) = bucket.bytes_max.filter(|bytes_max| bytes > *bytes_max) {
+            self.check_size(&found, bytes_max)?;
+        }
         Ok(CheckedRows {
             count: count - found.count,
             duplicates: found,
             notes,
         })
+    }
+
+    /// Reads the file again, and fails if the rows that are to be written exceed the bucket's size limit.
+    fn check_size(&self, found: &Found, bytes_max: u64) -> Result<(), Failure> {
+        let mut bytes = 0;
+        self.read(|number, row| {
+            bytes += if found.is_left_out(number) { 0 } else { size(&row) };
+            Ok(())
+        })?;
+        if bytes <= bytes_max {
+            return Ok(());
+        }
+        let why = format!(
+            "the rows have {bytes} bytes, and the bucket may have {bytes_max}; `torc bucket set --bytes-max` raises that"
+        );
+        Err(Failure::local("too_large", why))
     }
 
     /// Reads the file again, and fails with the line numbers of these two rows, which have one key.
@@ -507,16 +540,22 @@ impl Input<'_> {
     }
 }
 
+/// The bytes of a row's key and value.
+fn size(row: &Row) -> u64 {
+    let value = match &row.value {
+        Value::Text(text) | Value::Json(text) => text.len(),
+        Value::Hash(fields) => fields.iter().map(|(field, text)| field.len() + text.len()).sum(),
+    };
+    (row.key.len() + value) as u64
+}
+
 /// About the bytes that a row takes in a request.
 fn weight(row: &Row) -> usize {
-    row.key.len()
-        + match &row.value {
-            Value::Text(text) | Value::Json(text) => text.len(),
-            Value::Hash(fields) => fields
-                .iter()
-                .map(|(field, text)| field.len() + text.len() + 2 * WORD_BYTES)
-                .sum(),
-        }
+    let words = match &row.value {
+        Value::Text(_) | Value::Json(_) => 0,
+        Value::Hash(fields) => 2 * fields.len(),
+    };
+    size(row) as usize + words * WORD_BYTES
 }
 
 fn at_row(failure: Failure, row: &Row) -> Failure {

@@ -84,6 +84,36 @@ pub(crate) fn write(rows: &mut Vec<Row>, bucket: &Bucket, session: &mut Session)
     failure.map_or(Ok(()), Err)
 }
 
+/// Fails if the node would refuse every row, for the user's grants or for `--w`. It tries a put whose condition no key
+/// meets. An available bucket refuses any condition before it looks at the quorum, so a read tries that.
+pub(super) fn try_without_writing(bucket: &Bucket, is_for_hashes: bool, session: &mut Session) -> Result<(), Failure> {
+    let get = json!({"op": "get", "bucket": bucket.name, "key": "%FFtorc-import:check"});
+    let mut put = get.clone();
+    put["op"] = "put".into();
+    put["value"] = "".into();
+    put["if_match"] = format!("\"{}\"", i64::MAX).into();
+    let batch = match bucket.is_consistent {
+        // The Redis port, which takes the hashes, has no use for a quorum in a consistent bucket.
+        true => json!({"operations": [put], "w": bucket.w.as_ref().filter(|_| !is_for_hashes)}),
+        false => json!({"operations": [put, get], "r": bucket.w.as_ref().unwrap_or(&bucket.default_w)}),
+    };
+    let answer = session.with_retries(|session| session.send(Intent::Read, Method::POST, BATCH, &[], &batch))?;
+    let is_expected = |result: &&Json| match result["error"].as_str() {
+        None | Some("not_found" | "precondition_failed") => true,
+        Some(error) => error == "wrong_mode" && !bucket.is_consistent,
+    };
+    let mut results = answer["results"].as_array().into_iter().flatten();
+    match results.find(|result| !is_expected(result)) {
+        Some(refusal) => Err(
+            Failure::told(refusal.clone()).reworded(|why| match why.strip_prefix("r=") {
+                Some(rest) => format!("w={rest}"),
+                None => why.to_owned(),
+            }),
+        ),
+        None => Ok(()),
+    }
+}
+
 fn content(row: &Row) -> (&str, &'static str) {
     match &row.value {
         Value::Text(text) => (text, "text/plain; charset=utf-8"),

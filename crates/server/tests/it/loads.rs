@@ -117,6 +117,57 @@ fn a_bad_line_or_a_key_with_two_values_loads_nothing() {
     }
 }
 
+/// `--check` passed, and the load then failed for a grant, for its quorum or for the bucket's size limit.
+#[test]
+#[ignore = "takes seconds: cargo xtask ci tests"]
+fn a_check_of_rows_agrees_with_their_load() {
+    let cluster = Cluster::secured(&Settings {
+        top: "partitions = 16",
+        buckets: &[
+            ("lww", r#"{"conflict":"lww"}"#),
+            (
+                "small",
+                r#"{"mode":"consistent","bytes_max":1048576,"eviction":"noeviction"}"#,
+            ),
+        ],
+        ..Settings::default()
+    });
+    let reader = cluster.create_user("reader", &["read:*"]);
+    let writer = cluster.create_user("writer", &["write:*"]);
+    let few = "key,value\na,1\n";
+    let rows = (0..30).map(|at| format!("k{at},{}\n", "v".repeat(100_000)));
+    let many = format!("key,value\n{}", String::from_iter(rows));
+    let file = cluster.dir.path().join("rows.csv");
+    for (key, words, rows, cause) in [
+        (&reader, "default", few, "write:default"),
+        (&reader, "strong", few, "write:strong"),
+        (&reader, "lww --key key --hash", few, "write:lww"),
+        (&writer, "default --w 4", few, "w=4 asks for 4 answers"),
+        (&writer, "lww --w 4 --key key --hash", few, "4"),
+        (&writer, "strong --w all", few, "can't wait for more"),
+        (&writer, "small", &many, "--bytes-max"),
+        (&writer, "default --w all", few, ""),
+        (&writer, "strong --w quorum", few, ""),
+        (&writer, "lww --key key --hash", few, ""),
+    ] {
+        std::fs::write(&file, rows).expect("a file");
+        let bucket = words.split(' ').next().expect("a bucket");
+        for check in [&["--check"][..], &[]] {
+            let keys = cluster[0].json(&format!("/v1/keys/{bucket}"));
+            assert_eq!(keys["items"], json!([]), "{words}");
+            let mut line = Vec::from_iter(["load"].into_iter().chain(words.split(' ')));
+            line.push(file.to_str().expect("text"));
+            let output = cluster.torc_as(key, &[&line, check].concat());
+            assert_eq!(
+                output.status.success(),
+                cause.is_empty(),
+                "{words} {check:?}: {output:?}"
+            );
+            assert!(err(&output).contains(cause), "{words} {check:?}: {output:?}");
+        }
+    }
+}
+
 const LIBRARY: &str = "#!lua name=shop\nredis.register_function('answer', function() return 42 end)";
 
 /// Commands as an append-only file has them.

@@ -1,11 +1,11 @@
 //! What a restore of everything leaves out, and users that are restored later.
 
-use std::process::{Command, Output};
+use std::process::Output;
 
 use torc_core::access::USERS_MAX;
 
 use super::*;
-use crate::harness::{TOKEN, TORC, write_secret};
+use crate::harness::{TOKEN, write_secret};
 
 fn secured(target: &Target) -> Cluster {
     let key = target.0.path().join("key");
@@ -18,17 +18,8 @@ fn secured(target: &Target) -> Cluster {
 }
 
 fn as_root(cluster: &Cluster, line: &str) -> Output {
-    let [profile, key] = ["root.toml", "root.key"].map(|name| cluster.dir.path().join(name));
-    write_secret(&key, cluster[0].key.as_ref().expect("a key"));
-    let address = cluster[0].http_address();
-    let ca = cluster.ca_file();
-    write_secret(
-        &profile,
-        &format!("addr = [{address:?}]\nca_file = {ca:?}\nkey_file = {key:?}\n"),
-    );
-    let mut command = Command::new(TORC);
-    command.arg("--profile").arg(profile).args(line.split(' '));
-    command.output().expect("torc starts")
+    let words = Vec::from_iter(line.split(' '));
+    cluster.torc_as(cluster[0].key.as_ref().expect("a key"), &words)
 }
 
 /// The ID of a backup with the users `root` and `shop`, and the key of `shop`.

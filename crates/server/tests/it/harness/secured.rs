@@ -57,6 +57,19 @@ impl Cluster {
         key
     }
 
+    /// Runs `torc` against the first node, with a profile that has this key.
+    pub fn torc_as(&self, key: &str, words: &[&str]) -> std::process::Output {
+        let [profile, key_file] = ["user.toml", "user.key"].map(|name| self.dir.path().join(name));
+        write_secret(&key_file, key);
+        let address = self[0].http_address();
+        let ca = self.ca_file();
+        let text = format!("addr = [{address:?}]\nca_file = {ca:?}\nkey_file = {key_file:?}\n");
+        write_secret(&profile, &text);
+        let mut command = std::process::Command::new(super::node::TORC);
+        command.arg("--profile").arg(profile).args(words);
+        command.output().expect("torc starts")
+    }
+
     /// The authorities that clients are to trust, in PEM.
     pub fn ca(&self) -> String {
         self[0].at_socket("GET", "/v1/tls/ca", &Value::Null).expect(200).text()
