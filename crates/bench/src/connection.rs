@@ -12,7 +12,7 @@ use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
-use torc_core::base::backoff::Backoff;
+use torc_core::base::Backoff;
 
 use super::mix::Kind;
 use super::protocol::{Protocol, Reply, Verdict};

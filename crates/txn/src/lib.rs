@@ -36,6 +36,7 @@ pub use database::memory::Memory;
 pub use database::status::Contents;
 pub use language::Language;
 pub use model::answers::CallId;
+pub use model::backoff::Backoff;
 pub use model::cleanups::Trim;
 pub use model::context::{Asker, Blocking, JobContext, Split};
 pub use model::copy_progress::CopyProgress;

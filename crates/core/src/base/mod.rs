@@ -1,6 +1,5 @@
 //! Foundations: ids, time, randomness, limits, codecs and planted bugs. This module imports nothing else of the core.
 
-pub mod backoff;
 pub(crate) mod cursor;
 pub(crate) mod deadlines;
 pub(crate) mod fair_queue;
@@ -14,3 +13,5 @@ pub(crate) mod packed;
 pub mod random;
 pub mod short_key;
 pub mod time;
+
+pub use torc_txn::Backoff;

@@ -150,7 +150,8 @@ impl RegistryReplication {
             match &peer.asking {
                 None if peer.version.is_none() => peer.ask(node, None, ASK_AGAIN_MS, site),
                 Some(asking) if asking.again_at <= now => {
-                    peer.ask(node, asking.after.clone(), HEARTBEAT_MS.min(2 * asking.pause_ms), site);
+                    let pause_ms = torc_txn::Backoff::of_ms(ASK_AGAIN_MS, HEARTBEAT_MS).after_ms(asking.pause_ms);
+                    peer.ask(node, asking.after.clone(), pause_ms, site);
                 }
                 Some(_) | None => {}
             }

@@ -85,7 +85,7 @@ impl Planner {
         let is_same = |last: &&Attempt| last.decided == cluster.decided && last.away == liveness.away;
         let pause_ms = match self.last.as_ref().filter(is_same) {
             Some(last) if now < last.at.plus_ms(last.pause_ms) => return None,
-            Some(last) => (last.pause_ms * 2).min(AGAIN_MS_MAX),
+            Some(last) => torc_txn::Backoff::of_ms(AGAIN_MS, AGAIN_MS_MAX).after_ms(last.pause_ms),
             None => AGAIN_MS,
         };
         let task = self.choose(now, cluster, liveness)?;

@@ -247,8 +247,8 @@ impl Queues {
     /// locks, for which the new one will compete, so each delivery is given twice as long as the one before.
     fn begin_delivery(&mut self, now_ms: u64) -> bool {
         let has_failed = self.busy_until_ms > 0;
-        let pause_ms = if has_failed { 2 * self.pause_ms } else { RETRY_MS };
-        self.pause_ms = pause_ms.min(PAUSE_MS_MAX);
+        let last_ms = if has_failed { self.pause_ms } else { 0 };
+        self.pause_ms = torc_txn::Backoff::of_ms(RETRY_MS, PAUSE_MS_MAX).after_ms(last_ms);
         self.busy_until_ms = now_ms + self.pause_ms;
         has_failed
     }

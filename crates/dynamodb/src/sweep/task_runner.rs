@@ -43,7 +43,7 @@ pub(super) async fn sweep(bucket: &Bucket, submit: impl Fn(CompletionReport)) ->
                 Err(SweepError::Other("its report of completion is not stored".to_owned()))
             }
             StepOutcome::Reported { .. } => {
-                let report_ms = (2 * delay.report_ms).clamp(RETRY_MS, REPORT_MS_MAX);
+                let report_ms = torc_txn::Backoff::of_ms(RETRY_MS, REPORT_MS_MAX).after_ms(delay.report_ms);
                 Ok(Some(Delay {
                     due_ms: context.time_ms + report_ms,
                     report_ms,

@@ -12,7 +12,7 @@ use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
-use torc_core::base::backoff::Backoff;
+use torc_core::base::Backoff;
 
 use crate::base::lock::lock;
 use crate::base::ranges::NameRange;

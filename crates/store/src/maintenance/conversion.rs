@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::io;
 use std::time::{Duration, Instant};
 
-use torc_core::base::backoff::Backoff;
+use torc_core::base::Backoff;
 
 use crate::base::lock::lock;
 use crate::maintenance::health::space_for_merges;

@@ -7,6 +7,7 @@
 //! checkpoint applies to every revision that they hand out from then on.
 
 use crate::coordinator::task::Link;
+use crate::model::backoff::Backoff;
 use crate::model::feed::calls::{Checkpoint, Opening, Refusal};
 use crate::model::limits::NUMBER_MAX;
 use crate::model::slots::SlotRange;
@@ -123,7 +124,7 @@ async fn close(link: &Link, mut all: GroupRevisions) -> Result<GroupRevisions, A
             return Err(AlignError::Again);
         }
         link.sleep(pause_ms).await;
-        pause_ms = (2 * pause_ms).clamp(LOCKED_MS, UNSERVED_MS);
+        pause_ms = Backoff::of_ms(LOCKED_MS, UNSERVED_MS).after_ms(pause_ms);
         all = ask(link, rise).await?;
     }
     Ok(all)

@@ -3,6 +3,7 @@
 
 pub(crate) mod access_plan;
 pub(crate) mod answers;
+pub(crate) mod backoff;
 pub(crate) mod cleanups;
 pub mod codec;
 pub(crate) mod context;

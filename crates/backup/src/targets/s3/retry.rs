@@ -11,7 +11,7 @@ use object_store::client::{
     HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService,
 };
 use tokio::time::{Instant, sleep, timeout};
-use torc_core::base::backoff::Backoff;
+use torc_core::base::Backoff;
 
 use crate::format::sealing::random;
 use crate::targets::s3::connector::{Connector, Fault, is_transient};

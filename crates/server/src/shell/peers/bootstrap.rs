@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, bail, ensure};
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
-use torc_core::base::backoff::Backoff;
+use torc_core::base::Backoff;
 use torc_core::base::features;
 use torc_core::base::id::{NodeId, Token};
 use torc_core::cluster::handshake::{Bootstrap, Hello, Next, Reply};

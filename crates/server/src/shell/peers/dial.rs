@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::{bail, ensure};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
-use torc_core::base::backoff::Backoff;
+use torc_core::base::Backoff;
 use torc_core::base::id::NodeId;
 use torc_core::cluster::handshake::{Hello, Lesson, PEER_TOO_OLD, Reply};
 use torc_core::cluster::{Snapshot, Unready};

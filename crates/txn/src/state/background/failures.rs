@@ -6,13 +6,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 
+use crate::model::backoff::Backoff;
 use crate::model::sweep::{SweepError, SweepFailure};
 use crate::mutants::{Mutant, active};
 
-/// The first retry is immediate. The second waits this long, and each later one twice as long as the one before.
-const BACKOFF_MS_MIN: u64 = 250;
-/// Work continues within this time after the cause of its failure has gone.
-const BACKOFF_MS_MAX: u64 = 8_000;
+/// The pauses after the first retry, which is immediate.
+const BACKOFF: Backoff = Backoff::of_ms(250, 8_000);
 /// Tasks retry their items within a minute. Work that has not failed again for this long no longer exists.
 const REMEMBERED_MS: u64 = 120_000;
 /// The most failed items that are remembered for one task. Beyond that, an abort counts against the whole task.
@@ -44,7 +43,7 @@ struct Streak {
 impl Streak {
     fn back_off(&mut self) {
         self.retry_ms = self.last_ms.saturating_add(self.next_backoff_ms);
-        self.next_backoff_ms = (2 * self.next_backoff_ms).clamp(BACKOFF_MS_MIN, BACKOFF_MS_MAX);
+        self.next_backoff_ms = BACKOFF.after_ms(self.next_backoff_ms);
     }
 }
 
