@@ -3,7 +3,6 @@
 //! DynamoDB's tables all go into one consistent bucket, the *tables' bucket*.
 
 use serde::{Deserialize, Serialize};
-use torc_core::base::limits::{SIBLINGS_MAX_MAX, VALUE_BYTES_MAX_MAX};
 use torc_core::cluster::backups::JobChange;
 use torc_core::cluster::ring::Wanted;
 use torc_core::cluster::{Cluster, Command};
@@ -49,8 +48,8 @@ pub(super) struct NewTables {
     pub source: Source,
     /// The former and the new name of each table; `None` restores all tables under their own names.
     pub names: Option<Vec<(String, String)>>,
-    /// The replication and the number of groups for the tables' bucket, encoded by `Bucket::to_saved`. Release 0.3.0
-    /// ignores them.
+    /// The replication and the number of groups for the tables' bucket, encoded by `Bucket::to_saved`. Old plans lack
+    /// them.
     #[serde(default, rename = "pool")]
     pub bucket_settings: Option<Binary>,
 }
@@ -90,21 +89,6 @@ impl RestorePlan {
     /// The settings and the replication of each bucket that the restore creates.
     pub fn settings(&self) -> impl Iterator<Item = (Bucket, Wanted)> {
         (self.buckets.iter()).filter_map(|bucket| Bucket::from_saved(&bucket.settings.0))
-    }
-
-    /// The change that creates a hidden bucket. An available bucket has the widest limits while it is loaded, because
-    /// nodes of release 0.3.0 apply the limits to loaded records.
-    #[must_use]
-    pub fn to_hide(cluster: &Cluster, (bucket, wanted): (Bucket, Wanted)) -> JobChange {
-        let bucket = match bucket.mode {
-            Mode::Consistent => bucket,
-            Mode::Available => Bucket {
-                value_bytes_max: VALUE_BYTES_MAX_MAX,
-                siblings_max: SIBLINGS_MAX_MAX,
-                ..bucket
-            },
-        };
-        cluster.to_hide(bucket, wanted)
     }
 
     /// Creates the plan's buckets in a copy of the cluster's state, to see whether they can be placed. That may take

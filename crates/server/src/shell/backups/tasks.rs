@@ -166,8 +166,8 @@ impl Task<'_> {
 
     /// Creates the hidden buckets that a restore loads into, and the bucket of DynamoDB's tables if it needs that.
     async fn hide(&self, plan: &restore::RestorePlan) -> Result<()> {
-        for settings in plan.settings() {
-            self.decide(move |cluster| restore::RestorePlan::to_hide(cluster, settings.clone()))
+        for (bucket, wanted) in plan.settings() {
+            self.decide(move |cluster| cluster.to_hide(bucket.clone(), wanted.clone()))
                 .await?;
         }
         let plan = Arc::new(plan.clone());
