@@ -13,6 +13,9 @@ pub enum Error {
     /// A bucket had no quorum for as long as the task waits.
     #[error("{0}")]
     Unavailable(String),
+    /// The leader of a consistent bucket failed to read a record for as long as the task waits.
+    #[error("its leader can't read a record")]
+    Unreadable,
     /// A bucket was dropped meanwhile.
     #[error("a bucket was dropped meanwhile")]
     Dropped,

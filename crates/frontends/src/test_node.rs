@@ -178,7 +178,7 @@ impl TestNode {
             }
             StoreOp::PutMeta(_) | StoreOp::ChangeLog(_) => StoreReply::Done,
             StoreOp::ReadLog { .. } => unreachable!("no member lags"),
-            StoreOp::Scrub { .. } | StoreOp::Discard(_) | StoreOp::MarkLost(_) => {
+            StoreOp::Scrub { .. } | StoreOp::Discard(_) | StoreOp::MarkLost(_) | StoreOp::ScanIntact(..) => {
                 unreachable!("it is over before a scrub begins")
             }
         }

@@ -247,6 +247,7 @@ impl FaultFreeCluster {
             StoreOp::Summarize(ask) => ask.reduce(StoreReply::Page(scan(disk, &ask.range, ask.records_max as usize))),
             StoreOp::ScanFronts(ask) => ask.reduce(StoreReply::Page(scan(disk, &ask.range, ask.records_max as usize))),
             StoreOp::HashRange(ask) => ask.reduce(StoreReply::Page(scan(disk, &ask.range, ask.records_max as usize))),
+            StoreOp::ScanIntact(..) => unreachable!("no block is corrupt"),
             StoreOp::ReadLog { .. } => StoreReply::Entries(Vec::new()),
             StoreOp::Scrub { .. } => StoreReply::Scrubbed(Scrubbed::default()),
             StoreOp::Discard(_) | StoreOp::MarkLost(_) => StoreReply::Done,

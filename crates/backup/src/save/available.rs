@@ -18,20 +18,13 @@ use twox_hash::XxHash3_128;
 
 use crate::error::{Error, Result};
 use crate::format::manifest::{RANGES, SavedRange};
-use crate::save::destination::Destination;
+use crate::save::destination::{Destination, Saved};
 use crate::task::record_files::{RecordReader, RecordWriter};
 use crate::task::worker::{Worker, options};
 
 /// A hash's top bits, above this many, are the number of its range.
 const RANGE_SHIFT: u32 = u64::BITS - RANGES.ilog2();
 const PAGE_RECORDS: u32 = 1_000;
-
-/// What was saved of one hash range.
-pub(super) struct RangeCopy {
-    pub files: SavedRange,
-    /// Some of its records are lost, and were left out.
-    pub has_lost: bool,
-}
 
 /// Reads the records of one hash range, page by page.
 struct Walk<'a> {
@@ -57,7 +50,7 @@ pub(super) async fn save_or_part(
     range: usize,
     data_centres: &BTreeSet<DcId>,
     is_partial: &mut bool,
-) -> Result<RangeCopy> {
+) -> Result<Saved<SavedRange>> {
     let why = match *is_partial {
         true => None,
         false => match save(to, bucket, range, QuorumSize::Quorum).await {
@@ -103,7 +96,12 @@ fn read(bucket: &Bucket, start: Bytes, want: KeysWant, quorum: QuorumSize) -> Co
     })
 }
 
-pub(super) async fn save(to: &Destination<'_>, bucket: &Bucket, range: usize, quorum: QuorumSize) -> Result<RangeCopy> {
+pub(super) async fn save(
+    to: &Destination<'_>,
+    bucket: &Bucket,
+    range: usize,
+    quorum: QuorumSize,
+) -> Result<Saved<SavedRange>> {
     let mut walk = Walk {
         worker: to.worker,
         bucket,
@@ -115,7 +113,7 @@ pub(super) async fn save(to: &Destination<'_>, bucket: &Bucket, range: usize, qu
         last: Vec::new(),
     };
     let files = write(to, &mut walk).await?;
-    Ok(RangeCopy {
+    Ok(Saved {
         files,
         has_lost: walk.has_lost,
     })

@@ -11,25 +11,18 @@ use torc_txn::feed::{Call, Copied, Copier};
 use crate::error::{Error, Result};
 use crate::format::manifest::SavedGroup;
 use crate::save::definitions;
-use crate::save::destination::Destination;
+use crate::save::destination::{Destination, Saved};
 use crate::task::backup_points;
 use crate::task::record_files::RecordWriter;
-use crate::task::worker::{UNREADABLE, refused};
+use crate::task::worker::refused;
 
-/// What was saved of a bucket.
-pub(super) struct GroupCopy {
-    pub files: SavedGroup,
-    /// Some of its records are lost, and were left out.
-    pub has_lost: bool,
-}
-
-pub(super) async fn save(to: &Destination<'_>, bucket: BucketId, feed_ms: u64) -> Result<GroupCopy> {
+pub(super) async fn save(to: &Destination<'_>, bucket: BucketId, feed_ms: u64) -> Result<Saved<SavedGroup>> {
     if let Some(base) = to.base.and_then(|base| base.bucket(bucket.0)?.group()) {
         match copy(to, bucket, feed_ms, Some(base)).await {
             Err(Error::FeedExpired) => {
                 tracing::info!(bucket = bucket.0, "the feed has lapsed, so the bucket is copied whole")
             }
-            Err(Error::Unavailable(why)) if why == UNREADABLE => {
+            Err(Error::Unreadable) => {
                 tracing::warn!(
                     bucket = bucket.0,
                     "the feed can't be read, so the bucket is copied whole"
@@ -42,7 +35,12 @@ pub(super) async fn save(to: &Destination<'_>, bucket: BucketId, feed_ms: u64) -
 }
 
 /// Saves the feed since `base`; without a base, saves all records first.
-async fn copy(to: &Destination<'_>, bucket: BucketId, feed_ms: u64, base: Option<&SavedGroup>) -> Result<GroupCopy> {
+async fn copy(
+    to: &Destination<'_>,
+    bucket: BucketId,
+    feed_ms: u64,
+    base: Option<&SavedGroup>,
+) -> Result<Saved<SavedGroup>> {
     let mut copier = base.map_or(Copier::whole(feed_ms), |base| {
         Copier::after(base.last.revision, feed_ms)
     });
@@ -102,5 +100,5 @@ async fn copy(to: &Destination<'_>, bucket: BucketId, feed_ms: u64, base: Option
     saved.first = base.map_or(&saved.last, |base| &base.first).clone();
     saved.tables = schemas.0.into_keys().collect();
     saved.definitions = tables;
-    Ok(GroupCopy { files: saved, has_lost })
+    Ok(Saved { files: saved, has_lost })
 }

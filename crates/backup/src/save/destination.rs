@@ -14,3 +14,10 @@ pub(super) struct Destination<'a> {
     /// An available bucket is saved without its lost records, instead of being left out.
     pub skips_lost: bool,
 }
+
+/// What was saved of a consistent bucket, or of one hash range of an available one.
+pub(super) struct Saved<Files> {
+    pub files: Files,
+    /// Some of its records are lost, and were left out.
+    pub has_lost: bool,
+}

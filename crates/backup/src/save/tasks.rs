@@ -97,16 +97,10 @@ impl BackupPlan {
     }
 
     async fn copy(&self, to: &Destination<'_>, cluster: &Cluster, job: &Job, step: Step) -> Result<Bytes> {
-        // Create the folder in case a node of release 0.3.0 ran the first task, which then created none. Once a task
-        // has written files, a missing folder has been lost, and must not be created again.
-        if to.base.is_none() && !job.tasks.iter().any(|task| task.stage == 1 && task.result.is_some()) {
-            to.worker.archive.make_folder(to.folder).await?;
-        }
         let done = job.tasks.iter().filter_map(|task| result::<CopyResult>(task).ok());
         let missing = Vec::from_iter(done.flat_map(|done| done.missing));
         let mut partial = partial_buckets(job);
         let sites = BTreeSet::from_iter(cluster.members().map(|(_, member)| cluster.dc_of(member)));
-        let may_be_partial = sites.len() > 1;
         let mut index = Index::default();
         let is_own = |id: &u32| match step {
             Step::Group(own) => *id == own,
@@ -117,7 +111,7 @@ impl BackupPlan {
             let saved = match step {
                 Step::Range(range) => {
                     let mut is_partial = partial.contains(&id);
-                    let saved = match may_be_partial {
+                    let saved = match sites.len() > 1 {
                         true => available::save_or_part(to, bucket, range, &sites, &mut is_partial).await,
                         false => available::save(to, bucket, range, QuorumSize::Quorum).await,
                     };
@@ -134,7 +128,7 @@ impl BackupPlan {
             };
             match saved {
                 Ok(()) | Err(Error::Dropped) => {}
-                Err(why @ (Error::Unavailable(_) | Error::FeedExpired)) => {
+                Err(why @ (Error::Unavailable(_) | Error::Unreadable | Error::FeedExpired)) => {
                     drop(index.missing.insert(id, why.to_string()))
                 }
                 Err(error) => return Err(error),

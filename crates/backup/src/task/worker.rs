@@ -170,13 +170,11 @@ fn call(bucket: BucketId, job: Job, is_bulk: bool) -> Command {
     })
 }
 
-pub(crate) const UNREADABLE: &str = "its leader can't read a record";
-
 pub(crate) fn refused(refusal: Refusal) -> Error {
     match refusal {
         Refusal::TooOld { .. } | Refusal::TooNew { .. } => Error::FeedExpired,
         Refusal::DiskFull => Error::Refused("a node's disk is full or lacks files; see `torc doctor`".into()),
-        Refusal::Unreadable => Error::Unavailable(UNREADABLE.into()),
+        Refusal::Unreadable => Error::Unreadable,
         Refusal::Malformed => Error::Unavailable("a record is damaged, or of a later release".into()),
     }
 }

@@ -359,6 +359,10 @@ torc_txn::planted_bugs! {
     LostRangeReadsAsAbsent: Scenario("losses::a_block_is_corrupt_at_all_replicas"),
     /// A snapshot transfer leaves a lost record out, so that it reads as absent at the member that pulls.
     LostRecordLeftOut: Scenario("losses::a_lost_record_is_transferred"),
+    /// After a rescue, the keys of a block that all members have lost read as absent.
+    RescueHidesLoss: Scenario("losses::a_group_is_rescued_without_a_block"),
+    /// A snapshot transfer does not pass on the lost ranges.
+    LostRangeNotTransferred: Scenario("losses::a_group_is_rescued_without_a_block"),
     /// The keys of a partition whose replicas were all removed read as absent.
     RemovedReplicasLoseNothing: Scenario("losses::all_replicas_are_removed"),
     /// A restart forgets the lost ranges.

@@ -14,6 +14,7 @@ mod group;
 mod group_messages;
 mod job_context;
 mod leader;
+mod lost_ranges;
 mod multi_raft;
 mod pacing;
 mod placement;

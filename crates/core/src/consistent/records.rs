@@ -122,23 +122,30 @@ pub fn scan(bucket: BucketId, bounds: (Bytes, Bytes), records_max: u32, site: &m
     })
 }
 
-fn range_of(bucket: BucketId, (start, end): (Bytes, Bytes)) -> Range {
+pub(super) fn range_of(bucket: BucketId, (start, end): (Bytes, Bytes)) -> Range {
     let end = Some(end);
     Range { bucket, start, end }
 }
 
+/// The store's keys for the bounds of a range of names.
+pub(super) fn bounds_of(bucket: BucketId, range: &torc_txn::Range) -> (Bytes, Bytes) {
+    [&range.start, &range.end]
+        .map(|name| key_of(bucket, name).to_bytes())
+        .into()
+}
+
 /// Asks the store for the page that a job wants.
 pub(crate) fn scan_names(bucket: BucketId, range: &torc_txn::Range, database: &Database, site: &mut Site) -> Token {
-    let bounds = [&range.start, &range.end].map(|name| key_of(bucket, name).to_bytes());
+    let bounds = bounds_of(bucket, range);
     if let Some(Fronts { infix }) = database.wanted_fronts() {
         return site.ask_store(StoreOp::ScanFronts(Box::new(ScanFronts {
-            range: range_of(bucket, bounds.into()),
+            range: range_of(bucket, bounds),
             records_max: range.records_max,
             infix,
         })));
     }
     site.ask_store(StoreOp::Scan {
-        range: range_of(bucket, bounds.into()),
+        range: range_of(bucket, bounds),
         direction: range.direction,
         class: CLASS,
         records_max: range.records_max,

@@ -55,7 +55,7 @@ impl Range {
     }
 
     #[must_use]
-    pub(crate) fn contains(&self, key: &RecordKey) -> bool {
+    pub fn contains(&self, key: &RecordKey) -> bool {
         let name = key.as_bytes();
         key.bucket() == self.bucket && &self.start[..] <= name && self.end.as_ref().is_none_or(|end| name < &end[..])
     }
@@ -118,6 +118,9 @@ pub enum StoreOp {
         /// their memory, so none is kept for long.
         is_background: bool,
     },
+    /// A forward scan on disk that goes on past corrupt blocks. Its page lacks their records, and the older versions
+    /// that those may have replaced.
+    ScanIntact(Box<Range>, PageSize),
     /// A scan whose page is reduced to its summary.
     Summarize(Box<Summarize>),
     /// A scan whose page has the hashes of its records.
@@ -613,8 +616,8 @@ pub struct CleanMarker {
     pub incarnation: u64,
 }
 
-/// The only range that a rebuilding replica lacks. Release 0.4.0 ignores it, and leaves it on the disk when the replica
-/// loses more. So only the next boot trusts a stored hole, and stores it again.
+/// The only range that a rebuilding replica lacks. A directory of format 8 may have a hole that a later boot has
+/// outdated without removing it. So only the next boot trusts a stored hole, and stores it again.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct StoredHole {
     pub range: Range,

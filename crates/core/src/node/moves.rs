@@ -30,7 +30,11 @@ impl Node {
         let remembers_all = !self.site.is_unsettled && self.site.replica_states.buckets_rebuilding().next().is_none();
         for place in ring.places() {
             let is_new = before.part(place).is_none();
-            if is_new && remembers_all && matches!(self.role(place), Role::Replica | Role::Leaving) {
+            if let Some(state) = self.moves.early.remove(&place) {
+                // The replica has missed writes since the start, and may have lost some with it.
+                let is_complete = state == ReplicaState::Complete;
+                self.hold(place, Some(if is_complete { ReplicaState::Rebuilding } else { state }));
+            } else if is_new && remembers_all && matches!(self.role(place), Role::Replica | Role::Leaving) {
                 self.hold(place, Some(ReplicaState::Complete));
             }
             if has_lost_member || before.epoch_of(place) != ring.epoch_of(place) {

@@ -151,8 +151,9 @@ impl Node {
         self.site.generations.retain(|place, _| ring.part(*place).is_some());
         for &(place, replica_state) in &boot.replica_states {
             let is_kept = self.site.bucket(place.1).is_some_and(|bucket| is_kept(&bucket, boot));
-            if replica_state == ReplicaState::Complete && ring.cluster().precedes(place.1) {
+            if replica_state != ReplicaState::Clearing && ring.cluster().precedes(place.1) {
                 // The bucket was not dropped: this node's cluster state has yet to reach its creation.
+                self.moves.early.insert(place, replica_state);
             } else if replica_state == ReplicaState::Clearing || ring.part(place).is_none() {
                 self.clear_out(place);
             } else if is_kept || replica_state == ReplicaState::Outdated || !ring.is_replica(self.site.id, place) {
@@ -179,7 +180,7 @@ impl Node {
             if hole.boot.checked_add(1) == Some(boot.incarnation) {
                 self.site.hold_with_hole(*place, hole.range.clone());
             } else {
-                // Release 0.4.0 may have run since, and found that the replica lacks more than its hole.
+                // A boot in between may have found that the replica lacks more than its hole.
                 self.site.hold(*place, Some(ReplicaState::Rebuilding));
             }
         }

@@ -98,9 +98,23 @@ pub enum GroupMessage {
     TimeRequest,
     /// The reply to `TimeRequest`.
     TimeReport(TimeReport),
-    /// Like `Compared`, with the names of the page's records that no voter has a good copy of. Needs
-    /// [`RELEASE_0_6`](crate::base::features::RELEASE_0_6).
-    PulledWithLoss(u64, Pulled, Bytes, Vec<Bytes>),
+    /// Like `Compared`, for a page that lacks something. Needs [`RELEASE_0_6`](crate::base::features::RELEASE_0_6).
+    PulledWithLoss(u64, Pulled, Bytes, PageLoss),
+}
+
+/// What a page of a snapshot transfer lacks, because no voter has a good copy.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct PageLoss {
+    /// The names of lost records.
+    pub names: Vec<Bytes>,
+    /// The lost ranges that overlap the page, each by its first store key and its end.
+    pub ranges: Vec<(Bytes, Bytes)>,
+}
+
+impl PageLoss {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.names.is_empty() && self.ranges.is_empty()
+    }
 }
 
 /// The group's time, by which its keys expire: the sum of two parts. Unless `outage_ms` and `timeline` are 0, it needs
@@ -275,6 +289,7 @@ impl ConsistentMessage {
 structs! {
     CallId { caller lane number }
     Replies { 0 }
+    PageLoss { names ranges }
     Position { term index }
     Header { era time held shared is_fit is_full }
     Status { member_id era term is_leading voters last trimmed is_refilling start time dismissed_at }

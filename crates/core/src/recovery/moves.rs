@@ -14,6 +14,7 @@ use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
 use crate::cluster::role::{Role, role_of};
 use crate::cluster::{self, Change, Cluster, Move, Part, Replicas, Stage, Step};
+use crate::model::storage::ReplicaState;
 use crate::site::Site;
 
 /// The delay before looking for ready steps, in milliseconds, so that those ready soon after share one proposal.
@@ -91,6 +92,8 @@ pub(crate) fn next_step(node: NodeId, place: cluster::PartId, cluster: &Cluster)
 pub(crate) struct Moves {
     /// Places of which a target has its first copy, or of which a replica has read what it inherits.
     pub copied: BTreeSet<Place>,
+    /// The stored states of places whose buckets this node's cluster state has yet to reach.
+    pub early: BTreeMap<Place, ReplicaState>,
     /// Places whose replica state is not durable yet. No step rests on them until it is.
     saving: BTreeMap<Place, Token>,
     asked: BTreeMap<Token, Place>,

@@ -1,11 +1,11 @@
 //! The [lost ranges](crate::model::loss) of this node's replicas. They are stored, go with every answer that they touch
 //! and with every copy of the replica, and stay until an operator accepts them. A *place* is one partition of one
-//! bucket.
+//! bucket, or the records of one Raft group.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::features;
-use crate::base::id::Place;
+use crate::base::id::{GroupId, Place};
 use crate::base::mutants::{Mutant, active};
 use crate::model::key::RecordKey;
 use crate::model::loss::{LostRange, LostRanges};
@@ -43,6 +43,12 @@ impl Losses {
     pub(crate) fn of(&self, place: Place) -> Option<&LostRanges> {
         self.places.get(&place)
     }
+
+    /// True if a scan of this range may meet a kept block.
+    pub(crate) fn has_kept_block_in(&self, range: &Range) -> bool {
+        let is_met = |block: &Corruption| range.start <= block.last && range.end.iter().all(|end| block.first <= end);
+        self.kept_blocks.iter().any(is_met)
+    }
 }
 
 impl Site {
@@ -56,7 +62,9 @@ impl Site {
     pub(crate) fn add_lost_range(&mut self, place: Place, lost: LostRange) {
         if self.losses.places.entry(place).or_default().add(lost) {
             self.stats.lost_records += 1;
-            self.notice(Notice::LostRange { bucket: place.1 });
+            let of_group = self.routing.ring().cluster().bucket_of(GroupId::of(place.1));
+            let bucket = of_group.unwrap_or(place.1);
+            self.notice(Notice::LostRange { bucket });
             self.losses.unsaved.insert(place);
         }
     }

@@ -33,6 +33,7 @@ mod late_writes;
 mod load_traces;
 mod long_answers;
 mod moves;
+mod old_cluster_states;
 mod old_disks;
 mod operator;
 mod orders;

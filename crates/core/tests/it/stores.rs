@@ -64,6 +64,11 @@ impl Cluster {
                 self.hashed_pages += 1;
                 ask.reduce(self.store(id, ask.scan()))
             }
+            StoreOp::ScanIntact(range, size) => {
+                let mut page = disk.scan(&range, size.records_max, size.bytes_max);
+                page.records.retain(|(key, _)| !disk.is_damaged(key));
+                StoreReply::Page(page)
+            }
             StoreOp::Scan { .. } if !disk.corrupt.is_empty() => StoreReply::Failed(StoreError::Damaged),
             StoreOp::Scan { .. } if !disk.unreadable.is_empty() => StoreReply::Failed(StoreError::Unreadable),
             StoreOp::Scan {

@@ -2,7 +2,7 @@
 //! its disk was restored after tombstone GC. A lost key must not read as absent, and a deleted one must not return.
 
 use bytes::Bytes;
-use torc_core::base::id::BucketId;
+use torc_core::base::id::{BucketId, GroupId};
 use torc_core::model::bucket::{Bucket, Conflict};
 use torc_core::model::command::{Call, Command, Keys, KeysStart, KeysWant, Options, Target, ViewKey};
 use torc_core::model::key::RecordKey;
@@ -155,11 +155,7 @@ pub(crate) fn a_lost_record_is_transferred(seed: u64) {
         fixture.run_line(0, "INCR n");
         fixture.pass_ms(500);
     }
-    let mut names = fixture.world.hosts[0].disk.applied().keys();
-    let name = names
-        .find(|name| name.as_bytes().ends_with(b"lost"))
-        .expect("it is stored")
-        .clone();
+    let name = stored_name(&fixture, b"lost");
     for host in 0..3 {
         let disk = &mut fixture.world.hosts[host].disk;
         disk.sync_in_background();
@@ -181,6 +177,72 @@ pub(crate) fn a_lost_record_is_transferred(seed: u64) {
         fixture.start(2);
     }
 
+    let partial = partial_pages(&mut fixture);
+    assert!(!partial.is_empty() && !partial.iter().any(|(name, _)| name.ends_with(b"lost")));
+
+    for host in 0..3 {
+        fixture.world.scrub(host);
+    }
+    fixture.until(|fixture| (0..3).all(|host| fixture.node(host).lost_records() == 1));
+    (0..3).for_each(|host| fixture.world.step(host, Input::DropLost));
+    fixture.until(|fixture| (0..3).all(|host| fixture.node(host).losses() == 0));
+    assert_eq!(fixture.run_line(2, "GET lost"), Reply::Nil);
+}
+
+/// A block of a consistent bucket is corrupt at all voters. After the rescue its key gives an error whoever leads, and a
+/// copy of the bucket is partial.
+pub(crate) fn a_group_is_rescued_without_a_block(seed: u64) {
+    let bucket = Bucket {
+        groups: (seed % 2) as u16,
+        ..Bucket::consistent(STRONG, "strong")
+    };
+    let mut fixture = Fixture::with_setup(seed, 3, bucket, |setup| setup.releases = ReleasePlan::PRESENT);
+    fixture.run_line(0, "MSET lost v kept v");
+    fixture.pass_ms(3_000);
+    let name = stored_name(&fixture, b"lost");
+    for host in 0..3 {
+        let disk = &mut fixture.world.hosts[host].disk;
+        disk.sync_in_background();
+        assert!(disk.corrupt(&name, &name));
+        fixture.world.scrub(host);
+    }
+    fixture.until(|fixture| (0..3).all(|host| fixture.node(host).losses() > 0));
+    fixture.pass_ms(10_000);
+    fixture.world.step(0, Input::PollGroups);
+    fixture.pass_ms(500);
+    let rescue = fixture.node(0).bucket_rescue(GroupId::of(name.bucket()));
+    let rescue = rescue.expect("no member is whole");
+    fixture.decide(|_| rescue.command);
+    fixture.pass_ms(20_000);
+    for away in 0..3 {
+        fixture.kill(away);
+        fixture.pass_ms(10_000);
+        let host = (away + 1) % 3;
+        assert_eq!(fixture.run_line(host, "GET kept"), Reply::Bulk("v".into()));
+        for line in ["GET lost", "SETNX lost v", "KEYS *"] {
+            let reply = fixture.reply_within(20_000, host, line);
+            assert!(matches!(reply, None | Some(Reply::Error(_))), "{line}: {reply:?}");
+        }
+        fixture.start(away);
+        fixture.pass_ms(10_000);
+    }
+    assert!(
+        partial_pages(&mut fixture)
+            .iter()
+            .any(|(name, _)| name.ends_with(b"kept"))
+    );
+    (0..3).for_each(|host| fixture.world.step(host, Input::DropLost));
+    assert_eq!(fixture.run_line(0, "GET lost"), Reply::Nil);
+}
+
+fn stored_name(fixture: &Fixture, key: &[u8]) -> RecordKey {
+    let mut names = fixture.world.hosts[0].disk.applied().keys();
+    let name = names.find(|name| name.as_bytes().ends_with(key));
+    name.expect("it is stored").clone()
+}
+
+/// Copies the consistent bucket, and returns the records of the pages that call themselves partial.
+fn partial_pages(fixture: &mut Fixture) -> Vec<(Bytes, Bytes)> {
     let mut copier = Copier::whole(60_000);
     let mut partial = Vec::new();
     loop {
@@ -195,20 +257,11 @@ pub(crate) fn a_lost_record_is_transferred(seed: u64) {
         };
         match copier.on_replies(&replies) {
             Ok(Copied::PartialPage(records)) => partial.extend(records),
-            Ok(Copied::Feed(_, Some(_))) => break,
+            Ok(Copied::Feed(_, Some(_))) => return partial,
             Ok(_) => {}
             Err(_) => fixture.pass_ms(1_000),
         }
     }
-    assert!(!partial.is_empty() && !partial.iter().any(|(name, _)| name.ends_with(b"lost")));
-
-    for host in 0..3 {
-        fixture.world.scrub(host);
-    }
-    fixture.until(|fixture| (0..3).all(|host| fixture.node(host).lost_records() == 1));
-    (0..3).for_each(|host| fixture.world.step(host, Input::DropLost));
-    fixture.until(|fixture| (0..3).all(|host| fixture.node(host).losses() == 0));
-    assert_eq!(fixture.run_line(2, "GET lost"), Reply::Nil);
 }
 
 /// Lost ranges are stored only once the present release is in force.

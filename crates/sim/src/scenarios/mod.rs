@@ -173,6 +173,7 @@ const SCENARIOS: &[(&str, Scenario)] = named![
     locks::a_scan_meets_a_flush,
     losses::a_block_is_corrupt_at_all_replicas,
     losses::a_field_is_corrupt_at_all_replicas,
+    losses::a_group_is_rescued_without_a_block,
     losses::a_lost_key_is_deleted,
     losses::a_lost_record_is_transferred,
     losses::all_replicas_are_removed,

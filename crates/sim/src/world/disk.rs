@@ -189,6 +189,7 @@ impl Disk {
             | StoreOp::HashRange(_)
             | StoreOp::GetOutline(_)
             | StoreOp::ScanFronts(_)
+            | StoreOp::ScanIntact(..)
             | StoreOp::ReadLog { .. }
             | StoreOp::Scrub { .. }
             | StoreOp::Discard(_) => {

@@ -331,6 +331,7 @@ impl World {
                         | StoreOp::HashRange(_)
                         | StoreOp::GetOutline(_)
                         | StoreOp::ScanFronts(_)
+                        | StoreOp::ScanIntact(..)
                         | StoreOp::ReadLog { .. }
                         | StoreOp::Scrub { .. }
                         | StoreOp::Commit { .. }

@@ -29,6 +29,7 @@ impl World {
             | StoreOp::HashRange(_)
             | StoreOp::GetOutline(_)
             | StoreOp::ScanFronts(_)
+            | StoreOp::ScanIntact(..)
             | StoreOp::ReadLog { .. }
             | StoreOp::Scrub { .. }
             | StoreOp::Discard(_) => {
@@ -75,7 +76,11 @@ impl World {
             StoreOp::Get { class, .. } | StoreOp::Scan { class, .. } => *class == StorageClass::Disk,
             StoreOp::Summarize(ask) => ask.class == StorageClass::Disk,
             StoreOp::HashRange(ask) => ask.class == StorageClass::Disk,
-            StoreOp::GetOutline(_) | StoreOp::ScanFronts(_) | StoreOp::ReadLog { .. } | StoreOp::Scrub { .. } => true,
+            StoreOp::GetOutline(_)
+            | StoreOp::ScanFronts(_)
+            | StoreOp::ScanIntact(..)
+            | StoreOp::ReadLog { .. }
+            | StoreOp::Scrub { .. } => true,
             StoreOp::Discard(_)
             | StoreOp::Commit { .. }
             | StoreOp::Apply(_)
@@ -151,6 +156,7 @@ fn records_of(op: &StoreOp) -> Vec<(&RecordKey, &Arc<Record>)> {
         | StoreOp::HashRange(_)
         | StoreOp::GetOutline(_)
         | StoreOp::ScanFronts(_)
+        | StoreOp::ScanIntact(..)
         | StoreOp::ReadLog { .. }
         | StoreOp::Scrub { .. }
         | StoreOp::Discard(_) => Vec::new(),

@@ -14,7 +14,7 @@ use torc_core::model::causality::codec;
 use torc_core::model::hashes::{HashRange, PageHasher};
 use torc_core::model::key::RecordKey;
 use torc_core::model::outline::{Depth, ScanFronts, add_front};
-use torc_core::model::storage::{Direction, Range, ScanPage, StoreError};
+use torc_core::model::storage::{Direction, PageSize, Range, ScanPage, StoreError};
 use torc_core::model::summary::{Summarize, Summarizer};
 
 use crate::base::lock::lock;
@@ -22,6 +22,7 @@ use crate::base::priority::yield_if_due;
 use crate::base::ranges::within_bucket;
 use crate::disk::page_cache::Allowance;
 use crate::shared::state::Shared;
+use crate::tables::damage::IntactPage;
 use crate::tables::entries::Stored;
 use crate::tables::trees::Entry;
 use crate::wal::memtable::Name;
@@ -116,6 +117,22 @@ impl Scan {
             allowance,
             rest,
         }
+    }
+
+    /// A forward scan that passes corrupt blocks. It reads the tables at once, so it may wait for the disk.
+    pub(crate) fn of_intact(range: Range, size: PageSize, shared: &Shared) -> Result<Self, StoreError> {
+        let Range { start, end, .. } = within_bucket(range.clone());
+        // The log comes first, or a record that is flushed meanwhile would be in neither.
+        let mut scan = Self::new(range, Direction::Forwards, size.records_max as usize, shared);
+        let end = scan.rest.clone().or(end);
+        let IntactPage { mut entries, next } = shared.tables.intact_page(start, end, size)?;
+        if let Some(next) = next {
+            scan.in_log = scan.in_log[..scan.in_log.partition_point(|(name, _)| name[..] < next)].into();
+            scan.rest = Some(next);
+        }
+        entries.retain(|(name, _)| scan.in_log.binary_search_by(|(newer, _)| newer[..].cmp(name)).is_err());
+        scan.in_tables = Box::new(entries.into_iter().map(Ok));
+        Ok(scan)
     }
 
     /// A scan that leaves the values of long records unread, for [`Self::summary`] and [`Self::fronts`].
@@ -349,6 +366,7 @@ mod tests {
 
     use super::*;
     use crate::commit::testing::new_log;
+    use crate::disk::page_cache::Wait;
 
     /// Few records among many tombstones, some of them with separated values.
     #[test]
@@ -397,6 +415,65 @@ mod tests {
                     .eq(expected.map(|number| (key(number), record(number).into())))
             );
         }
+    }
+
+    /// The oldest table has all names, the next one a corrupt block, and the newest table and the log a few names each.
+    #[test]
+    fn a_scan_past_a_corrupt_block_has_every_record_that_a_look_up_gives_and_no_outdated_one() {
+        let (_dir, shared, mut writer) = new_log();
+        let key = |number: u64| RecordKey::new(BucketId(2), number, b"k", b"");
+        let stored = |version: u8| codec::encode(&Record::plain(vec![version; 100].into()));
+        for (version, step) in [(1, 1), (2, 1), (3, 7)] {
+            let items = (0..300).step_by(step);
+            let items = items.map(|number| Ok((key(number).to_bytes(), Some(stored(version).into()))));
+            shared.tables.flush(items).expect("flushed");
+        }
+        let written = writer.write_now(|batch| {
+            for number in (0..300).step_by(5) {
+                batch.store(key(number).as_bytes(), |into| into.extend(stored(4)));
+            }
+        });
+        written.expect("written");
+        let file = std::fs::File::options()
+            .write(true)
+            .open(&shared.tables.files()[&1].path);
+        let spoiled = file.and_then(|file| std::os::unix::fs::FileExt::write_all_at(&file, b"damage", 100));
+        spoiled.expect("writable");
+
+        let size = PageSize {
+            records_max: 4,
+            bytes_max: usize::MAX,
+        };
+        let mut found = Vec::new();
+        let mut next = Some(key(0).to_bytes());
+        while let Some(start) = next {
+            let bucket = BucketId(2);
+            let scan = Scan::of_intact(
+                Range {
+                    bucket,
+                    start,
+                    end: None,
+                },
+                size,
+                &shared,
+            );
+            let page = scan.and_then(|scan| scan.page(usize::MAX, &shared.tombstones_passed));
+            let page = page.expect("readable");
+            found.extend(
+                page.records
+                    .iter()
+                    .map(|(key, record)| (key.hash64(), codec::encode(record))),
+            );
+            next = page.next;
+        }
+        let newest = |number: u64| match (number % 5, number % 7) {
+            (0, _) => Some(stored(4)),
+            (_, 0) => Some(stored(3)),
+            _ => (shared.tables.get(key(number).as_bytes(), Wait::Always).ok()).map(|_| stored(2)),
+        };
+        let expected = Vec::from_iter((0..300).filter_map(|number| Some((number, newest(number)?))));
+        assert!((100..295).contains(&expected.len()), "{}", expected.len());
+        assert_eq!(found, expected);
     }
 
     /// A scan may wait for the reader thread. If two fields are set together meanwhile, it must not show only one of

@@ -130,6 +130,13 @@ impl Store {
                 }
                 self.scan(token, range, direction, records_max, bytes_max, is_background)
             }
+            StoreOp::ScanIntact(range, size) => {
+                self.shared.reader.push(token, move |shared| {
+                    let page = Scan::of_intact(*range, size, shared)?.page(size.bytes_max, &shared.tombstones_passed);
+                    page.map(StoreReply::Page)
+                });
+                None
+            }
             StoreOp::Summarize(ask) if is_in_memory => self.gather(token, ask.scan()).map(|page| ask.reduce(page)),
             StoreOp::HashRange(ask) if is_in_memory => self.gather(token, ask.scan()).map(|page| ask.reduce(page)),
             StoreOp::HashRange(ask) => {

@@ -11,22 +11,34 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use itertools::Itertools;
-use lsm_tree::AbstractTree;
 use lsm_tree::compaction::MoveDown;
+use lsm_tree::{AbstractTree, Slice};
 use torc_core::model::key::RecordKey;
-use torc_core::model::storage::{Corruption, StoreError};
+use torc_core::model::storage::{Corruption, PageSize, StoreError};
 
 use crate::base::lock::lock;
 use crate::base::ranges::NameRange;
 use crate::disk::bad_files::Verdict;
 use crate::disk::page_cache::Wait;
-use crate::tables::error::{guard, is_lost};
+use crate::tables::entries::Found;
+use crate::tables::error::{guard, is_lost, to_store_error};
 use crate::tables::repair::Step;
 use crate::tables::rewrite::{intact_entries, newest_of_each};
 use crate::tables::trees::Tables;
 use crate::tables::verify::FileVerifier;
 use crate::tables::writes::{Item, flush, merge};
 use crate::wal::format::NO_RECORD;
+
+/// A name above all others.
+const BEYOND_ALL: Bytes = Bytes::from_static(&[0xff; 5]);
+
+/// Some of the records that the corrupt blocks of a range have spared.
+#[derive(Default)]
+pub(crate) struct IntactPage {
+    pub entries: Vec<(Slice, Option<Found>)>,
+    /// Where the rest of the range begins.
+    pub next: Option<Bytes>,
+}
 
 impl Tables {
     /// Records damage that a merge (compaction) or `probe` has found. The scrub, the background check for damage,
@@ -160,6 +172,39 @@ impl Tables {
         !entries.all(|entry| entry.is_ok_and(|(_, stored)| stored.as_deref() != Some(NO_RECORD)))
     }
 
+    /// Reads the first records from `first` on that a look-up can still read.
+    pub(crate) fn intact_page(
+        &self,
+        first: Bytes,
+        end: Option<Bytes>,
+        size: PageSize,
+    ) -> Result<IntactPage, StoreError> {
+        let last = end.unwrap_or(BEYOND_ALL);
+        let range = NameRange { first, last };
+        let runs = self.records.read().runs.clone();
+        let mut page = IntactPage::default();
+        let mut bytes = 0;
+        for (passed, entry) in newest_of_each(intact_entries(&runs, &range, &self.read_errors)).enumerate() {
+            let name = entry.map_err(to_store_error)?.key.user_key;
+            if name[..] == range.last {
+                break;
+            } else if passed > 0 && (passed >= size.records_max as usize || bytes >= size.bytes_max) {
+                page.next = Some(Bytes::copy_from_slice(&name));
+                break;
+            }
+            // The look-up fails if a corrupt block may have a newer version.
+            match guard(|| self.records.read().get(&name, Wait::Always)) {
+                Ok(Some(stored)) => {
+                    bytes += stored.len();
+                    page.entries.push((name, Some(Found::Whole(stored[..].into()))));
+                }
+                Err(error) if !is_lost(&error) => return Err(to_store_error(error)),
+                Ok(None) | Err(_) => {}
+            }
+        }
+        Ok(page)
+    }
+
     /// Copies all readable records into the empty tables `to`. Returns the number of entries of which not even the name
     /// could be read.
     pub(crate) fn copy_readable(&self, to: &Self) -> io::Result<usize> {
@@ -167,7 +212,7 @@ impl Tables {
         let mut unread = current.tree.approximate_len();
         let all = NameRange {
             first: Bytes::new(),
-            last: Bytes::from_static(&[0xff; 5]),
+            last: BEYOND_ALL,
         };
         let entries = intact_entries(&current.runs, &all, &self.read_errors).inspect(|_| unread -= 1);
         let items = newest_of_each(entries)

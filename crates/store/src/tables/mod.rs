@@ -11,7 +11,7 @@ mod blob_sync;
 mod checksums;
 pub(crate) mod cleaning;
 mod conversion;
-mod damage;
+pub(crate) mod damage;
 mod data_blocks;
 pub(crate) mod entries;
 pub(crate) mod error;

@@ -293,9 +293,9 @@ async fn page(link: &Link, cursor: &Bytes, end: Option<Name>) -> Attempt {
         Some(end) if link.state().context.has_release_0_6 => Request::RecordsBefore { first, from, end },
         Some(_) | None => Request::Records { first, from },
     };
-    let (mut page, end, lost) = match link.call(group, &request).await {
-        Some(Reply::Page(page, end)) => (page, end, Vec::new()),
-        Some(Reply::PageWithLoss(page, end, lost)) => (page, end, lost),
+    let (mut page, end, has_lost) = match link.call(group, &request).await {
+        Some(Reply::Page(page, end)) => (page, end, false),
+        Some(Reply::PageWithLoss(page, end)) => (page, end, true),
         Some(Reply::Moved(end)) => {
             link.on_moved(group, end).await;
             return Ok(None);
@@ -306,7 +306,7 @@ async fn page(link: &Link, cursor: &Bytes, end: Option<Name>) -> Attempt {
     let slots = Some(SlotRange { first, end });
     let next = page.next.map(|name| PageCursor { slots, name });
     page.next = next.or(PageCursor::at_group(end)).map(|next| next.encode());
-    encoded(|out| CopiedPage { page, lost }.encode(out))
+    encoded(|out| CopiedPage { page, has_lost }.encode(out))
 }
 
 /// The cluster splits a bucket that is being restored only at its creation, and the restore waits for that.

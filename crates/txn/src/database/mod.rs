@@ -221,7 +221,13 @@ impl Database {
     /// them.
     pub fn pass_lost(&mut self, names: impl Iterator<Item = Name>) -> bool {
         let mut passed = self.tx.passed_lost.borrow_mut();
-        passed.as_mut().map(|passed| passed.extend(names)).is_some()
+        passed.as_mut().map(|passed| passed.names.extend(names)).is_some()
+    }
+
+    /// Like [`Self::pass_lost`], for records whose names nobody knows.
+    pub fn pass_gap(&mut self) -> bool {
+        let mut passed = self.tx.passed_lost.borrow_mut();
+        passed.as_mut().map(|passed| passed.has_gap = true).is_some()
     }
 
     /// Brings the heads (main records) of these keys from the table into the processor's cache, and returns the names

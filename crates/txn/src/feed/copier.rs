@@ -131,8 +131,8 @@ impl Copier {
                 Stage::Pages(Name::new(), mark)
             }
             Stage::Pages(_, first) => {
-                let CopiedPage { page, lost } = CopiedPage::of(replies)?;
-                copied = if lost.is_empty() || active(Mutant::LossUnreported) {
+                let CopiedPage { page, has_lost } = CopiedPage::of(replies)?;
+                copied = if !has_lost || active(Mutant::LossUnreported) {
                     Copied::Page(page.records)
                 } else {
                     Copied::PartialPage(page.records)

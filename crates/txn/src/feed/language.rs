@@ -18,7 +18,7 @@ use crate::model::page::Page;
 use crate::model::root::{Restored, Root};
 use crate::mutants::{Mutant, active};
 use crate::state::leader::State;
-use crate::tx::Tx;
+use crate::tx::{PassedLoss, Tx};
 
 /// A restored bucket's revisions begin so far above the backup's: a month of 100,000 writes a second, which its
 /// original may have taken since.
@@ -43,11 +43,11 @@ impl Language for FeedLanguage {
             Call::Read(from) => read(&tx, Consumer::Backup, from, &mut reply).await,
             Call::Follow(from) => read(&tx, Consumer::Watcher, from, &mut reply).await,
             Call::Page(from) => {
-                page(&tx, from, None).await.encode(&mut reply);
+                page(&tx, from, None, |_| true).await.encode(&mut reply);
                 Ok(())
             }
             Call::PageBefore { from, end } => {
-                page(&tx, from, Some(end)).await.encode(&mut reply);
+                page(&tx, from, Some(end), |_| true).await.encode(&mut reply);
                 Ok(())
             }
             Call::Load { stage, writes } => load(&tx, stage, &writes),
@@ -113,19 +113,21 @@ async fn read(tx: &Tx, consumer: Consumer, from: Position, reply: &mut Vec<u8>) 
     Ok(())
 }
 
-pub(crate) async fn page(tx: &Tx, from: Name, end: Option<Name>) -> CopiedPage {
+/// A page of the data, without the records that `is_wanted` refuses.
+pub(crate) async fn page(tx: &Tx, from: Name, end: Option<Name>, is_wanted: impl Fn(&Name) -> bool) -> CopiedPage {
     let (mut range, mut after) = names::data_from(from, PAGE_RECORDS_MAX);
     if let Some(end) = end.filter(|end| range.start < *end && *end < range.end) {
         range.end = end.clone();
         after = Some(end);
     }
-    let (Page { mut records, next }, mut lost) = if tx.context().has_release_0_6 {
+    let (Page { mut records, next }, passed) = if tx.context().has_release_0_6 {
         tx.scan_past_lost(range).await
     } else {
-        (tx.scan(range).await, Vec::new())
+        (tx.scan(range).await, PassedLoss::default())
     };
     // A write that the store does not show yet may have replaced a lost record.
-    lost.retain(|name| records.binary_search_by_key(&name, |(name, _)| name).is_err());
+    let is_lacking = |name: &Name| is_wanted(name) && records.binary_search_by_key(&name, |(name, _)| name).is_err();
+    let has_lost = passed.has_gap || passed.names.iter().any(is_lacking);
     let mut bytes = 0;
     let cut = records.iter().position(|(name, value)| {
         bytes += name.len() + value.len();
@@ -133,8 +135,9 @@ pub(crate) async fn page(tx: &Tx, from: Name, end: Option<Name>) -> CopiedPage {
     });
     let rest = cut.map(|cut| records.split_off(cut).swap_remove(0).0);
     let next = rest.or(next).or(after);
+    records.retain(|(name, _)| is_wanted(name));
     let page = Page { records, next };
-    CopiedPage { page, lost }
+    CopiedPage { page, has_lost }
 }
 
 /// A restore numbers its batches by rising *stages*. True if a batch of this stage is to be applied; false if it is a

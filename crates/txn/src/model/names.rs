@@ -210,6 +210,12 @@ pub fn is_data(name: &[u8]) -> bool {
     is_name(name) && !matches!(name, [0, 0, ..b'L' | b'R', ..] | [0xff, ..])
 }
 
+/// True if a lost record of this name must fail the jobs that need it: the root, and the records of keys and of
+/// languages. The others are bookkeeping and scripts, whose absence gives no wrong answer.
+pub fn is_irreplaceable(name: &Name) -> bool {
+    *name == ROOT || (!name.starts_with(&[0, 0]) && *name != STAMP)
+}
+
 /// The next range of [data](is_data) names, and where the range after it begins.
 pub(crate) fn data_from(from: Name, records_max: u32) -> (Range, Option<Name>) {
     let first = start_of(b"\0\0L");

@@ -91,17 +91,15 @@ pub(crate) async fn records(tx: &Tx, first: u16, from: Name, end: Option<Name>) 
             Reply::Moved(own.end)
         };
     }
-    let CopiedPage { mut page, mut lost } = language::page(tx, from, end).await;
     let is_own = |name: &Name| match names::owner_of(name) {
         Owner::Slot(slot) => (first..own.end).contains(&slot) && is_shipped(name),
         owner => owner == Owner::Everywhere && first == 0,
     };
-    page.records.retain(|(name, _)| is_own(name));
-    lost.retain(is_own);
-    if lost.is_empty() {
-        Reply::Page(page, own.end)
+    let CopiedPage { page, has_lost } = language::page(tx, from, end, is_own).await;
+    if has_lost {
+        Reply::PageWithLoss(page, own.end)
     } else {
-        Reply::PageWithLoss(page, own.end, lost)
+        Reply::Page(page, own.end)
     }
 }
 

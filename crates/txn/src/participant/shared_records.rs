@@ -31,7 +31,8 @@ pub(crate) async fn page(tx: &Tx, held: LockHandle, from: &[u8], bytes_max: usiz
             break;
         }
         let Some(from) = next.take() else { break };
-        let first = tx.scan(Range::forwards(from, end.clone(), 1)).await;
+        // A rescued group may have lost records, and must get the shared ones from the others all the same.
+        let (first, _) = tx.scan_past_lost(Range::forwards(from, end.clone(), 1)).await;
         let Some(name) = first.records.first().map(|(name, _)| name.clone()).or(first.next) else {
             break;
         };
@@ -40,7 +41,9 @@ pub(crate) async fn page(tx: &Tx, held: LockHandle, from: &[u8], bytes_max: usiz
         if !is_shared(&name) {
             continue;
         }
-        let page = tx.scan(Range::forwards(name, space_end, SCAN_RECORDS_MAX)).await;
+        let (page, _) = tx
+            .scan_past_lost(Range::forwards(name, space_end, SCAN_RECORDS_MAX))
+            .await;
         next = page.next.or(next);
         for (name, record) in page.records {
             if bytes >= bytes_max {

@@ -184,8 +184,8 @@ pub(crate) enum Reply {
     /// In place of `Handed`, from a group that has yet to be reconciled.
     HandedUnaligned(SplitHandover),
     NotFirstInQueue,
-    /// In place of the `Page` for `Records`, with the names of its lost records. Needs `JobContext::has_release_0_6`.
-    PageWithLoss(Page, u16, Vec<Name>),
+    /// In place of the `Page` for `Records`, if it lacks lost records. Needs `JobContext::has_release_0_6`.
+    PageWithLoss(Page, u16),
 }
 
 impl Reply {

@@ -48,11 +48,19 @@ pub struct Tx {
     pub(crate) given: Cell<Given>,
     /// `Some` if the last read that was asked for needs only the fronts of its records.
     pub(crate) wanted_fronts: RefCell<Option<Fronts>>,
-    /// `Some` during a scan that may pass lost records: the names of those that it has passed.
-    pub(crate) passed_lost: RefCell<Option<Vec<Name>>>,
+    /// `Some` during a scan that may pass lost records.
+    pub(crate) passed_lost: RefCell<Option<PassedLoss>>,
     /// The bucket's languages. Any job that makes room may have to delete the elements that they have trimmed.
     pub(crate) trim_sweepers: Vec<Rc<dyn TrimSweeper>>,
     own: Weak<Self>,
+}
+
+/// What a page lacks, because no replica has a good copy.
+#[derive(Default)]
+pub(crate) struct PassedLoss {
+    pub names: Vec<Name>,
+    /// The page may also lack records whose names nobody knows.
+    pub has_gap: bool,
 }
 
 /// The only part of a language that code below the database calls: see [`crate::Language::sweep_trim`].
@@ -195,9 +203,9 @@ impl Tx {
         self.scan_to(range, None).await
     }
 
-    /// Like [`Self::scan`], but lost records don't abort the job. Also returns their names.
-    pub(crate) async fn scan_past_lost(&self, range: Range) -> (Page, Vec<Name>) {
-        self.passed_lost.replace(Some(Vec::new()));
+    /// Like [`Self::scan`], but lost records don't abort the job.
+    pub(crate) async fn scan_past_lost(&self, range: Range) -> (Page, PassedLoss) {
+        self.passed_lost.replace(Some(PassedLoss::default()));
         let page = self.scan(range).await;
         (page, self.passed_lost.take().unwrap_or_default())
     }

@@ -71,7 +71,7 @@ impl ReadJob {
     }
 
     fn add_page(&mut self, page: ScanPage, site: &mut Site) {
-        self.answer.complete_up_to = page.next.or(self.answer.complete_up_to.take());
+        self.answer.complete_up_to = page.next;
         for key in page.damaged {
             site.record_damage(&key);
             if !active(Mutant::DamagedIsAbsent) {
@@ -274,21 +274,11 @@ impl LocalReplica {
             job.add_page(page, site);
             return self.wait_for(id, job, commit);
         }
-        if !site.losses.kept_blocks.is_empty() {
+        if site.losses.has_kept_block_in(&range) {
             job.first_try = Some(Box::new((range.clone(), size)));
         }
-        self.scan_page(id, job, (range, size), site);
-    }
-
-    pub(super) fn scan_page(
-        &mut self,
-        id: JobId,
-        job: &mut ReadJob,
-        (range, size): (Range, PageSize),
-        site: &mut Site,
-    ) {
         let scan = StoreOp::Scan {
-            class: site.class_of(range.bucket),
+            class,
             range,
             direction: Direction::Forwards,
             records_max: size.records_max,

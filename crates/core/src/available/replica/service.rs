@@ -153,7 +153,7 @@ impl LocalReplica {
             Awaited::ReadPage(id) => {
                 if reply == StoreReply::Failed(StoreError::Damaged) {
                     site.damage.record_somewhere();
-                    if self.read_around_block(id, site) {
+                    if self.read_past_block(id, site) {
                         return None;
                     }
                 }

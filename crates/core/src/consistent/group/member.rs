@@ -424,7 +424,7 @@ impl GroupMember {
     /// Handles a reply of the store, or returns it if the request was not made here.
     pub(crate) fn on_stored(&mut self, token: Token, reply: StoreReply, site: &mut Site) -> Option<StoreReply> {
         if let Some(service) = self.service.as_mut().filter(|service| service.awaits(token)) {
-            service.on_stored(reply, site);
+            service.on_stored(reply, &self.raft_log, site);
             None
         } else if self.stale_reader.awaits(token) {
             self.stale_reader.on_stored(reply, site);

@@ -11,7 +11,7 @@ use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
 use crate::consistent::pacing::Pacing;
 use crate::consistent::placement::bucket_of;
-use crate::consistent::records;
+use crate::consistent::{lost_ranges, records};
 use crate::model::storage::{LogChange, ScanPage, StoreOp, StoreReply};
 use crate::site::Site;
 use crate::site::background::{BUDGET_MAX, REMOVAL_PARTS, microseconds_at, page_at};
@@ -36,9 +36,12 @@ pub(crate) struct ReplicaRemoval {
 
 impl ReplicaRemoval {
     pub(crate) fn begin(group: GroupId, site: &mut Site) -> Self {
+        let token = Some(drop_log(group, REMOVAL_MARKER, site));
+        // The ranges go after the log, so that no restart finds the member without them.
+        lost_ranges::forget(bucket_of(group), site);
         Self {
             group,
-            token: Some(drop_log(group, REMOVAL_MARKER, site)),
+            token,
             next: Some(records::bounds(bucket_of(group)).0),
             is_ending: false,
             page_began_at: site.now.time,

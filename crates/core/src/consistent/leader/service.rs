@@ -8,6 +8,7 @@
 
 mod ending;
 mod prefetch;
+mod store_reads;
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -27,11 +28,9 @@ use crate::consistent::leader::job_queue::Queue;
 use crate::consistent::leader::queued_call::QueuedCall;
 use crate::consistent::raft_log::RaftLog;
 use crate::consistent::reads::read_index::ReadIndex;
-use crate::consistent::records;
 use crate::consistent::settings::TURN_STEPS;
 use crate::model::key::RecordKey;
-use crate::model::outline::Depth;
-use crate::model::storage::{CachedRecords, StoreError, StoreReply};
+use crate::model::storage::CachedRecords;
 use crate::protocol::consistent::{Answer, CallRequest};
 use crate::site::Site;
 
@@ -105,6 +104,8 @@ enum State {
     Ready(Given),
     Getting(Token, RecordKey),
     Scanning(Token, Range),
+    /// The scan has met a corrupt block of the only copy, and is repeated past it.
+    ScanningIntact(Token, Range),
     /// The job is over, and these of its many writes have yet to enter the open entry.
     Writing(Box<Done>, std::vec::IntoIter<Write>),
 }
@@ -293,7 +294,7 @@ impl Service {
         let given = match &mut running.state {
             State::Ready(given) => given,
             State::Writing(..) => return self.write_slice(share, site),
-            State::Getting(..) | State::Scanning(..) => return false,
+            State::Getting(..) | State::Scanning(..) | State::ScanningIntact(..) => return false,
         };
         let mut given = std::mem::take(given);
         let extra_ms = || u64::from(self.database.extra_ms());
@@ -337,9 +338,7 @@ impl Service {
                 return true;
             }
         };
-        if let Some(running) = &mut self.running {
-            running.state = state;
-        }
+        self.set_state(state);
         true
     }
 
@@ -421,70 +420,6 @@ impl Service {
             },
             state: State::Ready(Given::Nothing),
         })
-    }
-
-    /// Reads a record that the table lacks. It has no commit under way, so the store's copy is current.
-    fn get(&self, name: &[u8], storage: Option<&mut (dyn CachedRecords + '_)>, site: &mut Site) -> State {
-        let key = records::key_of(self.bucket, name);
-        let depth = records::wanted_depth(&self.database);
-        let at_hand = storage.and_then(|storage| match depth {
-            Depth::Whole => storage.take(&key),
-            Depth::Outline => storage.take_outline(&key),
-        });
-        match at_hand {
-            Some(record) => State::Ready(Given::Record(record.as_deref().map(records::value_of))),
-            None => State::Getting(records::get_to(depth, key.clone(), site), key),
-        }
-    }
-
-    fn scan(&mut self, range: Range, site: &mut Site) -> State {
-        self.steps_left = self.steps_left.saturating_sub(range.records_max as usize);
-        State::Scanning(records::scan_names(self.bucket, &range, &self.database, site), range)
-    }
-
-    /// True if the job that runs waits for this answer of the store.
-    pub(crate) fn awaits(&self, token: Token) -> bool {
-        let state = self.running.as_ref().map(|running| &running.state);
-        matches!(state, Some(State::Getting(asked, _) | State::Scanning(asked, _)) if *asked == token)
-    }
-
-    /// The store has answered the job that runs.
-    pub(crate) fn on_stored(&mut self, reply: StoreReply, site: &mut Site) {
-        let Some(running) = &mut self.running else { return };
-        let given = match (&running.state, reply) {
-            (State::Getting(_, key), StoreReply::Record(record)) => {
-                running.loaded = Some(key.clone());
-                Some(Given::Record(record.as_deref().map(records::value_of)))
-            }
-            (State::Getting(_, key), StoreReply::Failed(StoreError::Damaged)) => {
-                site.record_damage(key);
-                self.database.record_corrupt(records::name_of(key));
-                None
-            }
-            (State::Scanning(_, range), reply) => {
-                let mut page = records::checked_page_in(reply, site);
-                if let Some(page) = &mut page
-                    && !page.damaged.is_empty()
-                    && page.damaged.iter().all(|key| site.damage.is_lost(key))
-                    && self.database.pass_lost(page.damaged.iter().map(records::name_of))
-                {
-                    page.damaged.clear();
-                }
-                // The expiry sweep sees lost records as empty, so that it can delete them.
-                let is_shown = |key| running.queued.is_none() && site.damage.is_lost(key);
-                let page = page.as_ref().filter(|page| page.damaged.iter().all(is_shown));
-                let page = page.map(|page| records::named(page, range.direction));
-                page.map(|page| Given::Page(self.database.table().over(page, range)))
-            }
-            (State::Getting(..), _) if active(Mutant::UnreadIsNil) => Some(Given::Record(None)),
-            (State::Getting(..) | State::Ready(_) | State::Writing(..), _) => None,
-        };
-        if given.is_none() {
-            // If the record is damaged and other members have it, this leader's term ends before the client sees the
-            // error.
-            self.database.abort(Error::Unreadable);
-        }
-        running.state = State::Ready(given.unwrap_or(Given::Nothing));
     }
 
     fn has_round(&self, raft_log: &RaftLog) -> bool {

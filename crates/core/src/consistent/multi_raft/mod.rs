@@ -38,7 +38,7 @@ use crate::consistent::multi_raft::pipelines::Pipelines;
 use crate::consistent::multi_raft::quiescence_reports::{NodeConditions, Reports};
 use crate::consistent::multi_raft::router::Router;
 use crate::consistent::multi_raft::splits::Splits;
-use crate::consistent::multi_raft::stored_logs::of_buckets;
+use crate::consistent::multi_raft::stored_logs::{is_early, of_buckets};
 use crate::consistent::pacing::Pacing;
 use crate::consistent::placement::{bucket_of, part_of};
 use crate::consistent::pubsub;
@@ -57,6 +57,8 @@ pub struct Groups {
     /// Commands to propose to the cluster group.
     pub proposals: Vec<cluster::Command>,
     groups: BTreeMap<GroupId, BucketGroup>,
+    /// The logs of groups whose creation this node's cluster state has yet to reach. Opening one would remove it.
+    early_logs: Vec<GroupLog>,
     index: Index,
     /// The memory that all groups hold.
     held: Held,
@@ -100,6 +102,7 @@ impl Groups {
             },
             proposals: Vec::new(),
             groups: BTreeMap::new(),
+            early_logs: Vec::new(),
             index: Index::default(),
             held: Held::default(),
             logs: 0,
@@ -115,14 +118,22 @@ impl Groups {
             reports: Reports::default(),
             due: Time::NEVER,
         };
-        of_buckets(logs).for_each(|log| groups.add(log.group, Some(log), site));
+        for log in of_buckets(logs) {
+            if is_early(log, site) {
+                groups.early_logs.push(log.clone());
+            } else {
+                groups.add(log.group, Some(log), site);
+            }
+        }
         groups.follow_ring(site);
         groups
     }
 
     fn add(&mut self, id: GroupId, log: Option<&GroupLog>, site: &mut Site) {
         let before = site.last_token();
-        self.groups.insert(id, BucketGroup::new(id, log, &self.pacing, site));
+        if let Some(replaced) = self.groups.insert(id, BucketGroup::new(id, log, &self.pacing, site)) {
+            self.index.update(id, replaced.indexed, IndexEntry::ABSENT);
+        }
         self.index.record_tokens(id, before, site.last_token());
     }
 
@@ -330,6 +341,9 @@ impl Groups {
 
     /// Adapts to a new ring: adds the groups that were founded, and forgets those of which nothing is left.
     pub fn follow_ring(&mut self, site: &mut Site) {
+        for log in Vec::from_iter(self.early_logs.extract_if(.., |log| !is_early(log, site))) {
+            self.add(log.group, Some(&log), site);
+        }
         for id in site.routing.ring().cluster().founded().collect::<Vec<_>>() {
             if !self.groups.contains_key(&id) {
                 self.add(id, None, site);

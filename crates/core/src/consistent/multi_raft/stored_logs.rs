@@ -2,13 +2,20 @@
 
 use crate::base::id::CLUSTER_GROUP;
 use crate::consistent::group::replica_removal::REMOVAL_MARKER;
+use crate::consistent::placement::bucket_of;
 use crate::consistent::raft_log;
 use crate::model::storage::{GroupLog, LogChange};
+use crate::site::Site;
 
 /// The logs of consistent buckets that a disk still has.
 pub(super) fn of_buckets(logs: &[GroupLog]) -> impl Iterator<Item = &GroupLog> {
     logs.iter()
         .filter(|log| log.group != CLUSTER_GROUP && !log.head.is_empty())
+}
+
+/// True if the node's cluster state is too old to know the log's group.
+pub(super) fn is_early(log: &GroupLog, site: &Site) -> bool {
+    site.routing.ring().cluster().precedes(bucket_of(log.group))
 }
 
 /// False if the log of a consistent bucket is not in this release's format. The node must not start then: it would drop

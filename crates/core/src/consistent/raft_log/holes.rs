@@ -3,8 +3,8 @@
 //! can repair one another. A single damaged record is no hole, since reading it fails by itself.
 //!
 //! The log's hard state has only one range around all holes. The holes themselves are stored in place of the log's
-//! snapshot, which the group of a bucket does not use. Release 0.4.0 ignores them, and may add damage without updating
-//! them. So only the next boot trusts stored holes, and stores them again.
+//! snapshot, which the group of a bucket does not use. A directory of format 8 may have holes that a later boot has
+//! outdated without removing them. So only the next boot trusts stored holes, and stores them again.
 
 use std::ops::Range;
 
@@ -109,6 +109,13 @@ impl Holes {
         let unfilled = if next <= key { &self.ranges } else { &self.skipped };
         let around = unfilled.iter().filter(|hole| hole.contains(key));
         around.map(|hole| &hole.end).max()
+    }
+
+    /// All that is yet to be filled. The snapshot transfer has come as far as `next`.
+    pub(super) fn unfilled(&self, next: &Bytes) -> Vec<Range<Bytes>> {
+        let later = self.ranges.iter().filter(|hole| hole.end > next);
+        let later = later.map(|hole| (&hole.start).max(next).clone()..hole.end.clone());
+        self.skipped.iter().cloned().chain(later).collect()
     }
 
     pub(super) fn skip(&mut self, range: Range<Bytes>) {

@@ -9,7 +9,7 @@ use crate::base::mutants::{Mutant, active};
 use crate::base::packed::{Packed, structs};
 use crate::consistent::raft_log::clock::GroupClock;
 use crate::consistent::raft_log::{Awaited, RaftLog};
-use crate::consistent::records;
+use crate::consistent::{lost_ranges, records};
 use crate::model::key::RecordKey;
 use crate::protocol::consistent::GroupTime;
 use crate::raft::{Effect, Start};
@@ -171,6 +171,15 @@ impl RaftLog {
                 is_refill: is_refill || old.is_refill,
             },
         });
+    }
+
+    /// Ends the snapshot transfer for want of another copy. What it has not filled is lost.
+    pub(super) fn give_up_missing_range(&mut self, site: &mut Site) {
+        if let Some(missing) = self.missing.take()
+            && !active(Mutant::RescueHidesLoss)
+        {
+            lost_ranges::add(self.bucket(), self.holes.unfilled(&missing.next), site);
+        }
     }
 
     /// The snapshot transfer is complete.

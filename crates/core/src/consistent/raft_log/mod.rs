@@ -209,11 +209,10 @@ impl RaftLog {
     pub(crate) fn found(&mut self, era: u64, voters: Vec<MemberId>, site: &mut Site) {
         let term = self.hard_state.ballot.term + 1;
         let vote = None;
-        // A rescue (a founding after the loss of a majority) accepts this member's records even if some are lacking,
-        // since no other copy is left.
         self.era = era;
         self.hard_state.ballot = Ballot { term, vote };
-        self.missing = None;
+        // A rescue (a founding after the loss of a majority) accepts this member's records even if some are lacking.
+        self.give_up_missing_range(site);
         self.is_superseded = false;
         let content = Content::Voters(voters);
         self.restart_raft(&[Entry { term, content }], site);

@@ -17,8 +17,8 @@ use crate::consistent::calls::Calls;
 use crate::consistent::job_context::{database_of, job_context};
 use crate::consistent::raft_log::RaftLog;
 use crate::consistent::reads::stalls::Stalls;
-use crate::consistent::records;
 use crate::consistent::settings::TURN_STEPS;
+use crate::consistent::{lost_ranges, records};
 use crate::model::key::RecordKey;
 use crate::model::outcome::Answered;
 use crate::model::storage::{StoreError, StoreReply};
@@ -132,7 +132,7 @@ impl StaleReader {
             self.serves_until = until;
         }
         while self.steps_left > 0 && (self.running.is_some() || calls.next_local().is_some()) {
-            if !self.serves(raft_log, site.now.time) {
+            if !self.serves(raft_log, site.now.time) || lost_ranges::exist(raft_log.bucket(), site) {
                 self.running = None;
                 self.database = None;
                 calls.send_local_to_leader();

@@ -12,22 +12,22 @@ use crate::base::features;
 use crate::base::id::NodeId;
 use crate::base::mutants::{Mutant, active};
 use crate::consistent::raft_log::RaftLog;
-use crate::consistent::records;
+use crate::consistent::{lost_ranges, records};
 use crate::model::key::RecordKey;
 use crate::model::storage::{ScanPage, StoreOp};
-use crate::protocol::consistent::{Pull, Pulled};
+use crate::protocol::consistent::{PageLoss, Pull, Pulled};
 use crate::site::Site;
 
-/// A page of a transfer, and the names of its lost records.
+/// A page of a transfer, and what it lacks.
 #[derive(Debug)]
 pub(crate) struct Page {
     pub pulled: Pulled,
-    pub lost: Vec<Bytes>,
+    pub lost: PageLoss,
 }
 
 impl Page {
     pub(crate) fn whole(pulled: Pulled) -> Self {
-        let lost = Vec::new();
+        let lost = PageLoss::default();
         Self { pulled, lost }
     }
 }
@@ -75,7 +75,8 @@ impl Lacking {
 /// The answer to a pull, from the source's scan. It passes lost records unless the pull asks for nothing else, since
 /// the records behind them must still be replicated.
 pub(super) fn page_to_give(mut scan: ScanPage, pull: &Pull, raft_log: &RaftLog, site: &mut Site) -> Page {
-    let mut lost = Vec::new();
+    let mut lost = PageLoss::default();
+    let may_tell = site.has_feature(features::RELEASE_0_6);
     let mut end = scan.next.take().unwrap_or_else(|| pull.end.clone());
     for key in &scan.damaged {
         let may_be_left_out =
@@ -88,13 +89,16 @@ pub(super) fn page_to_give(mut scan: ScanPage, pull: &Pull, raft_log: &RaftLog, 
             break;
         }
         site.record_lost(key);
-        if site.routing.ring().cluster().has_feature(features::RELEASE_0_6) && !active(Mutant::LostRecordLeftOut) {
-            lost.push(records::name_of(key));
+        if may_tell && !active(Mutant::LostRecordLeftOut) {
+            lost.names.push(records::name_of(key));
         } else {
             site.damage.remember_loss(key.to_bytes());
         }
     }
     scan.records.retain(|(key, _)| key.as_bytes() < &end[..]);
+    if may_tell && !active(Mutant::LostRangeNotTransferred) {
+        lost.ranges = lost_ranges::overlapping(raft_log.bucket(), (pull.start.clone(), end.clone()), site);
+    }
     // A record that the source has just fetched itself may be ahead of its log.
     let fetched_upto = raft_log.missing.as_ref().map_or(0, |missing| missing.upto);
     let pulled = Pulled {

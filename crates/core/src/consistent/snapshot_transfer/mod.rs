@@ -21,12 +21,12 @@ use crate::base::id::{NodeId, Token};
 use crate::base::limits::{PULL_BYTES_MAX, STEP_RECORDS_MAX};
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
-use crate::consistent::full_disk;
 use crate::consistent::group_messages::send_about_group;
 use crate::consistent::pacing::Pacing;
 use crate::consistent::raft_log::RaftLog;
 use crate::consistent::records::{self, is_short};
 use crate::consistent::snapshot_transfer::damage::{Lacking, Remedy};
+use crate::consistent::{full_disk, lost_ranges};
 use crate::model::key::RecordKey;
 use crate::model::storage::{ScanPage, StoreReply};
 use crate::protocol::consistent::{GroupMessage, Pull};
@@ -457,7 +457,8 @@ impl SnapshotTransfer {
         let range = missing.next.clone()..own.next.unwrap_or_else(|| page.end.clone());
         // The own scan may have ended before the page does, and a faulty source may send any name.
         let is_inside = |key: &RecordKey| (&range.start[..]..&range.end[..]).contains(&key.as_bytes());
-        let lost = lost.iter().filter(|name| is_name(name));
+        lost_ranges::add(bucket, lost.ranges.iter().cloned().map(|(start, end)| start..end), site);
+        let lost = lost.names.iter().filter(|name| is_name(name));
         let lost = BTreeSet::from_iter(lost.map(|name| records::key_of(bucket, name)).filter(is_inside));
         site.stats.repaired_records += own.damaged.iter().filter(|key| !lost.contains(key)).count() as u64;
         site.damage.forget_range(&range.start[..]..&range.end[..]);

@@ -4,11 +4,10 @@
 use crate::base::id::Place;
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Hlc;
-use crate::cluster::Part;
 use crate::model::bucket::StorageClass;
 use crate::model::key::RecordKey;
 use crate::model::loss::{LostRange, LostRanges};
-use crate::model::storage::ReplicaState;
+use crate::model::storage::{Range, ReplicaState};
 use crate::site::Site;
 
 /// What all replicas that were read so far lack.
@@ -51,27 +50,27 @@ impl Gap {
             // A replica that is merely unsure still has its records, so the whole partition is not lost then.
             let range = lost.range.overlap(&whole);
             if let Some(range) = range.filter(|range| has_hole || *range != whole || !self.has_unsure) {
-                let found_at = site.clock.stamp(site.now.wall, Hlc::ZERO);
-                site.add_lost_range(place, LostRange { range, found_at });
+                record(place, range, site);
             }
         }
-        site.save_lost_ranges();
     }
 }
 
 /// Records all of a place as lost if this node is to replace a replica, and all that held the place were removed.
 pub(super) fn record_if_orphaned(place: Place, site: &mut Site) {
-    let ring = site.routing.ring();
-    let is_orphaned = |part: &Part| part.replicas.iter().all(|node| ring.member(*node).is_none());
-    if site.routing.part(place).is_some_and(is_orphaned)
+    let cluster = site.routing.ring().cluster();
+    if site.routing.part(place).is_some_and(|part| cluster.is_orphan(part))
         && site.class_of(place.1) == StorageClass::Disk
         && !active(Mutant::RemovedReplicasLoseNothing)
     {
-        let range = site.routing.partitions().range(place);
-        let found_at = site.clock.stamp(site.now.wall, Hlc::ZERO);
-        site.add_lost_range(place, LostRange { range, found_at });
-        site.save_lost_ranges();
+        record(place, site.routing.partitions().range(place), site);
     }
+}
+
+fn record(place: Place, range: Range, site: &mut Site) {
+    let found_at = site.clock.stamp(site.now.wall, Hlc::ZERO);
+    site.add_lost_range(place, LostRange { range, found_at });
+    site.save_lost_ranges();
 }
 
 /// Takes over the lost ranges of a source, or the keys in them would read as absent here.

@@ -47,9 +47,11 @@ fn assert_second_rescue_keeps_the_keys(mut cluster: Cluster, [survivor, a, b]: [
     cluster.decide(|_| Command::Remove(survivor));
     cluster.rescue(a);
     let keys: String = (0..60).map(|key| format!(" {key}k")).collect();
-    assert_eq!(cluster.call(a, &format!("EXISTS{keys}")), Ok(Reply::Integer(58)));
     cluster.until_equal(a, b);
     cluster.until_equal(b, a);
+    assert!(matches!(cluster.call(a, &format!("EXISTS{keys}")), Ok(Reply::Error(_))));
+    [a, b].into_iter().for_each(|node| cluster.step(node, Input::DropLost));
+    assert_eq!(cluster.call(a, &format!("EXISTS{keys}")), Ok(Reply::Integer(58)));
 }
 
 #[test]

@@ -346,6 +346,7 @@ async fn at_target<T: Send + 'static>(
 pub(super) fn problem(error: Error) -> Problem {
     match error {
         Error::Target(text) | Error::Unavailable(text) => Problem::new(Code::Unavailable, text),
+        Error::Unreadable => Problem::new(Code::Unavailable, error.to_string()),
         other => Problem::new(Code::ChangeRefused, other.to_string()),
     }
 }

@@ -28,6 +28,12 @@ const OF_A_BLOCK: Loss = Loss {
     backup: &["backup", "now"],
 };
 
+const OF_A_CONSISTENT_BLOCK: Loss = Loss {
+    settings: r#"{"mode": "consistent"}"#,
+    backup: &["backup", "now", "--full"],
+    ..OF_A_BLOCK
+};
+
 /// Every tenth value is long enough for a value file, in which it has a checksum of its own.
 const OF_A_CONSISTENT_VALUE: Loss = Loss {
     settings: r#"{"mode": "consistent"}"#,
@@ -68,7 +74,7 @@ fn corrupt(cluster: &Cluster, key: usize) {
     }
 }
 
-/// A cluster that has made a whole backup, and has then had this loss.
+/// A cluster that has made a whole backup, and has then had this loss. It need not be ready.
 fn after_a_loss(nodes: u16, target: &tempfile::TempDir, loss: &Loss) -> Cluster {
     let mut cluster = Cluster::start(&Settings {
         nodes,
@@ -105,14 +111,13 @@ fn after_a_loss(nodes: u16, target: &tempfile::TempDir, loss: &Loss) -> Cluster 
             node.log().contains(loss.logged)
         });
     }
-    cluster.await_ready();
     cluster
 }
 
 /// The backup lacks exactly the keys that give errors, says so, and is not what `latest` restores.
 fn assert_backup_is_partial(cluster: &Cluster, loss: &Loss) {
     let lost = unread(cluster, "users", 503);
-    assert!(lost.contains(&loss.key) && lost.len() < 10, "{lost:?}");
+    assert!((1..10).contains(&lost.len()), "{lost:?}");
     let backup = torc(cluster, loss.backup);
     assert_eq!(backup.status.code(), Some(1), "{backup:?}");
     assert!(err(&backup).contains("partial"), "{backup:?}");
@@ -165,28 +170,78 @@ fn lost_keys_give_errors_and_make_backups_partial_until_the_loss_is_accepted() {
     done(&torc(&cluster, &["backup", "now"]));
 }
 
-/// The only replica keeps the corrupt block, through which no scan gets, so the backup lacked the whole bucket.
+/// The only replica keeps the corrupt block, through which no ordinary scan gets. The backup lacked the keys that were
+/// written in its range since, and all of a consistent bucket.
 #[test]
 #[ignore = "takes seconds: cargo xtask ci tests"]
-fn the_backup_of_a_single_node_has_the_keys_around_a_corrupt_block() {
+fn the_backup_of_a_single_node_has_every_key_that_a_corrupt_block_has_spared() {
+    for loss in [OF_A_BLOCK, OF_A_CONSISTENT_BLOCK] {
+        let target = tempfile::tempdir().expect("a folder");
+        let mut cluster = after_a_loss(1, &target, &loss);
+        cluster.await_ready();
+        // So many keys that some lie in the block's range.
+        let newer = Vec::from_iter((0..500).map(|at| format!("/v1/kv/users/new{at}")));
+        let is_written = |target: &&String| cluster[0].ask("PUT", target, &[], b"v").status == 204;
+        let written = Vec::from_iter(newer.iter().filter(is_written));
+        assert!(written.len() > 400, "{}", written.len());
+        assert_backup_is_partial(&cluster, &loss);
+        for target in written {
+            cluster[0].get(&target.replace("users", "partial-users")).expect(200);
+        }
+    }
+}
+
+/// The keys of the block read as absent after the rescue, and the next backup counted as whole.
+#[test]
+#[ignore = "takes seconds: cargo xtask ci tests"]
+fn a_rescue_leaves_the_keys_of_a_lost_block_lost_until_that_is_accepted() {
     let target = tempfile::tempdir().expect("a folder");
-    assert_backup_is_partial(&after_a_loss(1, &target, &OF_A_BLOCK), &OF_A_BLOCK);
+    let mut cluster = after_a_loss(3, &target, &OF_A_CONSISTENT_BLOCK);
+    done(&torc(&cluster, &["cluster", "rescue", "--yes"]));
+    cluster.await_settled();
+    cluster.await_ready();
+    assert_backup_is_partial(&cluster, &OF_A_CONSISTENT_BLOCK);
+    let lost = unread(&cluster, "users", 503);
+    restart(&mut cluster, |_| {});
+    for away in 0..3 {
+        cluster[away].stop();
+        let node = &cluster[(away + 1) % 3];
+        let kept = (0..KEYS).find(|at| !lost.contains(at)).expect("most keys are kept");
+        eventually("the others serve", REPAIR_TIME_MAX, || {
+            node.get(&format!("/v1/kv/users/k{kept}")).status == 200
+        });
+        for target in ["/v1/kv/users/k7", "/v1/kv/users/k7?stale=true", "/v1/keys/users"] {
+            node.get(target).expect(503);
+        }
+        cluster[away].start();
+        cluster.await_ready();
+    }
+    for node in 0..3 {
+        let finding = come(&cluster[node], &[&table::RECORDS_LOST]);
+        done(&torc_with(&cluster, node, &["admin", "scrub", "--drop-lost"], b""));
+        finding.go(&cluster[node]);
+    }
+    assert_eq!(unread(&cluster, "users", 404), lost);
+    done(&torc(&cluster, &["backup", "now"]));
 }
 
 /// The backup left the whole bucket out, and the key read as absent at a member that had got all records anew.
 #[test]
 #[ignore = "takes seconds: cargo xtask ci tests"]
-fn a_lost_key_of_a_consistent_bucket_stays_lost_at_a_new_member_and_a_backup_has_the_others() {
+fn a_lost_key_of_a_consistent_bucket_stays_lost_at_a_wiped_member_and_a_backup_has_the_others() {
     let target = tempfile::tempdir().expect("a folder");
-    let mut cluster = after_a_loss(1, &target, &OF_A_CONSISTENT_VALUE);
+    let mut cluster = after_a_loss(3, &target, &OF_A_CONSISTENT_VALUE);
+    cluster.await_ready();
     assert_backup_is_partial(&cluster, &OF_A_CONSISTENT_VALUE);
-    cluster.add().start();
+    cluster[1].kill();
+    std::fs::remove_dir_all(&cluster[1].dir).expect("removed");
+    cluster[1].start();
     cluster.await_ready();
     let read = |cluster: &Cluster, key: &str| cluster[1].get(&format!("/v1/kv/users/{key}?stale=true")).status;
     let finding = come(&cluster[1], &[&table::RECORDS_LOST]);
     cluster.await_settled();
     assert_eq!((read(&cluster, "k10"), read(&cluster, "k11")), (503, 200));
-    for node in 0..2 {
+    for node in 0..3 {
         done(&torc_with(&cluster, node, &["admin", "scrub", "--drop-lost"], b""));
     }
     finding.go(&cluster[1]);

@@ -48,6 +48,7 @@ impl Disk {
                 Ok(page) => StoreReply::Page(page),
                 Err(error) => StoreReply::Failed(error),
             },
+            StoreOp::ScanIntact(range, size) => StoreReply::Page(self.scan_intact(range, size.records_max)),
             StoreOp::Summarize(ask) => ask.reduce(self.read(&ask.scan())),
             StoreOp::ScanFronts(ask) => ask.reduce(self.read(&ask.scan())),
             StoreOp::HashRange(ask) => ask.reduce(self.read(&ask.scan())),
@@ -109,6 +110,17 @@ impl Disk {
             page.records.push((key.clone(), Arc::clone(record)));
         }
         Ok(page)
+    }
+
+    fn scan_intact(&self, range: &Range, records_max: u32) -> ScanPage {
+        let records = self.records(StorageClass::Disk).iter();
+        let mut intact = records.filter(|(key, _)| range.contains(key) && !self.is_damaged(key));
+        let records = intact.by_ref().take(records_max.min(self.page_records_max) as usize);
+        ScanPage {
+            records: records.map(|(key, record)| (key.clone(), Arc::clone(record))).collect(),
+            next: intact.next().map(|(key, _)| key.to_bytes()),
+            ..ScanPage::default()
+        }
     }
 
     pub(super) fn is_corrupt(&self, key: &RecordKey) -> bool {

@@ -89,8 +89,8 @@ pub struct BackupPoint {
 #[derive(Default)]
 pub(crate) struct CopiedPage {
     pub page: Page,
-    /// The names of the page's records of which no replica has a good copy.
-    pub lost: Vec<Name>,
+    /// The page lacks records of which no replica has a good copy. That is encoded as a removal of the root.
+    pub has_lost: bool,
 }
 
 /// Why a call was not done. Nothing was written.
@@ -405,7 +405,7 @@ impl CopiedPage {
             for (name, value) in writes_in(&reader.rest())? {
                 match value {
                     Some(value) => read.page.records.push((name, value)),
-                    None => read.lost.push(name),
+                    None => read.has_lost = true,
                 }
             }
             Some(read)
@@ -417,8 +417,8 @@ impl CopiedPage {
         for (name, value) in &self.page.records {
             put_write(out, name, Some(value));
         }
-        for name in &self.lost {
-            put_write(out, name, None);
+        if self.has_lost {
+            put_write(out, &crate::model::names::ROOT, None);
         }
     }
 }
