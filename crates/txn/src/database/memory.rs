@@ -33,6 +33,10 @@ pub struct Memory {
     pub corrupt: BTreeSet<Name>,
     /// A scan whose range includes one of these names aborts its job.
     pub(crate) unscannable: BTreeSet<Name>,
+    /// These records may be lost, and nobody knows whether they existed.
+    pub(crate) gaps: BTreeSet<Name>,
+    /// Scans find these records lost.
+    pub(crate) lost: BTreeSet<Name>,
     pub(crate) database: Database,
     calls: u64,
 }
@@ -59,6 +63,8 @@ impl Memory {
             abort_after: None,
             corrupt: BTreeSet::new(),
             unscannable: BTreeSet::new(),
+            gaps: BTreeSet::new(),
+            lost: BTreeSet::new(),
             database: Database::new(languages),
             calls: 0,
         }
@@ -126,6 +132,14 @@ impl Memory {
                     self.database.abort(Error::Unreadable);
                     Given::Nothing
                 }
+                Step::Get(name) if self.gaps.contains(&name) && !self.database.pass_gap() => {
+                    self.database.abort(Error::Unreadable);
+                    Given::Nothing
+                }
+                Step::Scan(range) if !self.passes_losses_in(&range) => {
+                    self.database.abort(Error::Unreadable);
+                    Given::Nothing
+                }
                 Step::Scan(range) if self.unscannable.range::<Name, _>(range.names()).next().is_some() => {
                     self.database.abort(Error::Unreadable);
                     Given::Nothing
@@ -163,6 +177,13 @@ impl Memory {
             };
         }
         done
+    }
+
+    /// False if the range has a gap or a lost record, and the job does not allow for that.
+    fn passes_losses_in(&mut self, range: &Range) -> bool {
+        let has_gap = self.gaps.range::<Name, _>(range.names()).next().is_some();
+        let lost = Vec::from_iter(self.lost.range::<Name, _>(range.names()).cloned());
+        (!has_gap || self.database.pass_gap()) && (lost.is_empty() || self.database.pass_lost(lost.into_iter()))
     }
 
     fn page(&self, range: &Range) -> Page {

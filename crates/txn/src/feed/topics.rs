@@ -44,7 +44,10 @@ impl Tx {
     pub(crate) async fn keep_feed(&self, consumer: Consumer, kept_ms: u64, revision: u64) -> Result<()> {
         if kept_ms == 0 {
             return Ok(());
-        } else if !self.state().root.feed.is_on() {
+        }
+        let is_on = self.state().root.feed.is_on();
+        // The topic's record may have been lost.
+        if !is_on || self.topic(Topic::BUCKET).await?.is_none() {
             self.open_topic(Topic::BUCKET, revision).await?;
         }
         let may_have_window = self.context().has_release_0_6 && !active(Mutant::BackupOpensHistory);

@@ -61,7 +61,7 @@ impl Effects {
                 tx.change_topic(&name, record).await;
                 continue;
             }
-            let old = tx.get(&name).await;
+            let old = tx.get_to_replace(&name).await;
             tx.state().adopt(name, old, record, self.revision);
         }
         tx.keep_feed(Consumer::Backup, self.feed_kept_ms, self.revision).await?;

@@ -2,6 +2,7 @@
 //! locks all slots, so each group has seen a prefix of one sequence of changes. The *stamp*, the record
 //! [`names::STAMP`], says how long that prefix is.
 
+use crate::model::feed::calls::Refusal;
 use crate::model::names::{self, Name};
 use crate::model::page::{Page, Range};
 use crate::model::transfer::is_shared;
@@ -31,8 +32,9 @@ pub(crate) async fn page(tx: &Tx, held: LockHandle, from: &[u8], bytes_max: usiz
             break;
         }
         let Some(from) = next.take() else { break };
-        // A rescued group may have lost records, and must get the shared ones from the others all the same.
-        let (first, _) = tx.scan_past_lost(Range::forwards(from, end.clone(), 1)).await;
+        let Some(first) = scan(tx, Range::forwards(from, end.clone(), 1)).await else {
+            return Reply::Refused(Refusal::Unreadable);
+        };
         let Some(name) = first.records.first().map(|(name, _)| name.clone()).or(first.next) else {
             break;
         };
@@ -41,9 +43,9 @@ pub(crate) async fn page(tx: &Tx, held: LockHandle, from: &[u8], bytes_max: usiz
         if !is_shared(&name) {
             continue;
         }
-        let (page, _) = tx
-            .scan_past_lost(Range::forwards(name, space_end, SCAN_RECORDS_MAX))
-            .await;
+        let Some(page) = scan(tx, Range::forwards(name, space_end, SCAN_RECORDS_MAX)).await else {
+            return Reply::Refused(Refusal::Unreadable);
+        };
         next = page.next.or(next);
         for (name, record) in page.records {
             if bytes >= bytes_max {
@@ -57,6 +59,13 @@ pub(crate) async fn page(tx: &Tx, held: LockHandle, from: &[u8], bytes_max: usiz
     // The stamp must be on the last page.
     let next = next.filter(|next| *next <= names::STAMP);
     Reply::Shared(stamp.map_or(0, u64::from_be_bytes), Page { records, next })
+}
+
+/// A rescued group may have lost shared records, and gets them from the others. `None` if any other group has lost one,
+/// since reconciling would then delete the remaining copies.
+async fn scan(tx: &Tx, range: Range) -> Option<Page> {
+    let (page, passed) = tx.scan_past_lost(range).await;
+    (tx.state().is_unaligned() || !passed.names.iter().any(|name| is_shared(name))).then_some(page)
 }
 
 /// The end of the space that this name lies in. All names of a space are shared, or none is. Each kind of lasting

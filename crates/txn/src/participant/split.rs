@@ -299,7 +299,7 @@ pub(crate) async fn clear(tx: &Tx, attempt: u64, from: Name) -> Reply {
         return Reply::Lost;
     }
     let (range, after) = slotted_from(from);
-    let page = tx.scan(range).await;
+    let (page, _) = tx.scan_past_lost(range).await;
     let state = &mut *tx.state();
     if !active(Mutant::OldCopyKept) {
         for (name, _) in page.records {
@@ -336,7 +336,11 @@ pub(crate) async fn take(tx: &Tx, attempt: u64, piece: Piece) -> Reply {
     }
     tx.state().root.flushes = piece.flushes;
     for (index, (name, record)) in (0..).zip(piece.writes) {
-        let old = if index < piece.new { None } else { tx.get(&name).await };
+        let old = if index < piece.new {
+            None
+        } else {
+            tx.get_to_replace(&name).await
+        };
         tx.state().adopt(name, old, record, 0);
         tx.work(1).await;
     }

@@ -4,6 +4,7 @@ mod checkpoints;
 mod claims;
 mod cleanups;
 pub(crate) mod groups;
+mod losses;
 mod passing_locks;
 mod planted;
 mod prepared;

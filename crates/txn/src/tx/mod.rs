@@ -48,7 +48,7 @@ pub struct Tx {
     pub(crate) given: Cell<Given>,
     /// `Some` if the last read that was asked for needs only the fronts of its records.
     pub(crate) wanted_fronts: RefCell<Option<Fronts>>,
-    /// `Some` during a scan that may pass lost records.
+    /// `Some` during a read that may pass lost records.
     pub(crate) passed_lost: RefCell<Option<PassedLoss>>,
     /// The bucket's languages. Any job that makes room may have to delete the elements that they have trimmed.
     pub(crate) trim_sweepers: Vec<Rc<dyn TrimSweeper>>,
@@ -120,6 +120,24 @@ impl Tx {
         let record = match found {
             Some(record) => record,
             None => self.load(name).await,
+        };
+        self.work(cost(record.as_ref())).await;
+        record
+    }
+
+    /// Like [`Self::get`], for a record that the job replaces whatever it was. One that may be lost reads as absent.
+    pub(crate) async fn get_to_replace(&self, name: &Name) -> Option<Bytes> {
+        let found = self.state().find(name);
+        let record = match found {
+            Some(record) => record,
+            None => {
+                self.passed_lost.replace(Some(PassedLoss::default()));
+                let record = self.ask_for_record(name, None).await;
+                if self.passed_lost.take().is_none_or(|passed| !passed.has_gap) {
+                    self.state().on_loaded(name, record.as_deref());
+                }
+                record
+            }
         };
         self.work(cost(record.as_ref())).await;
         record

@@ -79,7 +79,7 @@ impl Service {
         let is_unknown =
             || lost_ranges::cover(&key, site) && torc_txn::names::is_irreplaceable(&records::name_of(&key));
         match reply {
-            StoreReply::Record(None) if is_unknown() => None,
+            StoreReply::Record(None) if is_unknown() => self.database.pass_gap().then_some(Given::Record(None)),
             StoreReply::Record(record) => {
                 self.running.as_mut()?.loaded = Some(key);
                 Some(Given::Record(record.as_deref().map(records::value_of)))
