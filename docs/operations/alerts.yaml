@@ -164,12 +164,28 @@ groups:
           summary: "a group of a split bucket can't split, and may outgrow its disks{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
           action: "Start or replace the nodes that `torc status` names, or free space on them. If the cluster has all the groups that it may have, raise group_bytes_max. If keys lie unevenly, spread them over more tags, or raise group_bytes_max."
           manual: "docs/guide/split-buckets.md#splits"
+      - alert: TorcSplitDeclined
+        expr: max by (job, bucket) (torc_finding{finding="split_declined"} > 0)
+        for: 15m
+        labels: { severity: ticket, finding: split_declined }
+        annotations:
+          summary: "a consistent bucket outgrows its nodes or its leader, and does not split because that would hurt its clients{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
+          action: "Give keys that are used together a common {tag}, and move locks to a bucket of their own. `torc bucket set NAME --groups 8` splits it all the same, `--groups auto` lets it split by size, and `--groups never` ends this finding."
+          manual: "docs/guide/split-buckets.md#when-a-bucket-stays-whole"
+      - alert: TorcBucketCannotSplit
+        expr: max by (job, bucket) (torc_finding{finding="bucket_cannot_split"} > 0)
+        for: 15m
+        labels: { severity: ticket, finding: bucket_cannot_split }
+        annotations:
+          summary: "a consistent bucket of an earlier release outgrows its nodes, and can't split{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
+          action: "Stop its writers, and copy it into a new bucket with `torc export` and `torc import`. If its disks have room for it, raise group_bytes_max."
+          manual: "docs/guide/split-buckets.md#when-a-bucket-stays-whole"
       - alert: TorcSlotTooLarge
         expr: max by (job, bucket) (torc_finding{finding="slot_too_large"} > 0)
         for: 15m
         labels: { severity: ticket, finding: slot_too_large }
         annotations:
-          summary: "one slot keeps a group above group_bytes_max, and no split can divide a slot{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
+          summary: "one slot keeps a group above group_bytes_max or its leader busy, and no split can divide a slot{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
           action: "Spread its data over more tags, keys or partition keys; CLUSTER KEYSLOT tells the slot of a key. If the disks have room for it, raise group_bytes_max."
           manual: "docs/guide/split-buckets.md#splits"
       - alert: TorcGroupUnreconciled

@@ -191,6 +191,37 @@ impl Server {
         children::run(wait.stdout(Stdio::null()), READY_TIME_MAX)
     }
 
+    /// Replaces a bucket of `torc dev` with an empty one that is whole, and has the same settings otherwise.
+    pub fn make_whole(&self, bucket: &str) -> anyhow::Result<()> {
+        let client = Client::new();
+        let url = format!("http://{}/v1/buckets/{bucket}", self.http[0]);
+        let mut settings = client.json("GET", &url, None)?;
+        settings["groups"] = serde_json::Value::Null;
+        client.json("DELETE", &url, None)?;
+        client.json("PUT", &url, Some(&settings))?;
+        self.order("cluster wait")
+    }
+
+    /// Runs `work`, and splits the bucket in place meanwhile: first after `pause`, and further after each pause, up to
+    /// eight groups. A node may be down, so a request that fails is left to the next node.
+    pub fn split_during<T>(&self, bucket: &str, pause: Duration, work: impl FnOnce() -> T) -> T {
+        let (working, ended) = std::sync::mpsc::channel::<()>();
+        let mut urls = (self.http.iter().cycle()).map(|address| format!("http://{address}/v1/buckets/{bucket}"));
+        std::thread::scope(|scope| {
+            scope.spawn(move || {
+                let mut groups = 2;
+                while groups <= 8 && ended.recv_timeout(pause) == Err(std::sync::mpsc::RecvTimeoutError::Timeout) {
+                    let url = urls.next().expect("there are nodes");
+                    if (Client::new().json("PUT", &url, Some(&serde_json::json!({ "groups": groups })))).is_ok() {
+                        groups *= 2;
+                    }
+                }
+            });
+            let _working = working;
+            work()
+        })
+    }
+
     /// Makes a merging bucket, and maps Redis database 15 to it.
     pub fn add_merging_database(&self) -> anyhow::Result<()> {
         self.order("bucket create merging --conflict merge")?;

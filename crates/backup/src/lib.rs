@@ -26,7 +26,7 @@ mod tests;
 pub use archive::access::Archive;
 pub use archive::listing::{ListedBackup, Listing};
 pub use error::{Error, Result};
-pub use format::manifest::{Content, Manifest, SavedBucket};
+pub use format::manifest::{Binary, Content, Manifest, SavedBucket};
 pub use format::sealing::Keys;
 pub use fuzzing::read_untrusted;
 pub use targets::settings::{Credentials, Target};

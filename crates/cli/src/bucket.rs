@@ -97,9 +97,9 @@ pub struct Settings {
     /// Which keys a consistent bucket evicts at its size, as Redis's maxmemory-policy [new buckets: noeviction]
     #[arg(long, value_name = "POLICY", value_parser = Eviction::NAMES)]
     eviction: Option<String>,
-    /// Spread a consistent bucket over Raft groups that split as it grows; a number is the least that it has [new
-    /// buckets: one group, which never splits]
-    #[arg(long, value_name = "auto|COUNT", value_parser = groups)]
+    /// Split a consistent bucket into so many Raft groups at least, or with auto by its size, whatever its clients use
+    /// [new buckets: split when that pays and weakens nothing in use]
+    #[arg(long, value_name = "auto|never|COUNT", value_parser = groups)]
     groups: Option<u16>,
     /// All commands of a Redis pipeline keep their order, or those of one slot, so that a split bucket's groups work
     /// side by side [new buckets: connection]
@@ -153,6 +153,7 @@ impl Settings {
             requests_max: self.requests_max,
             eviction: self.eviction.clone(),
             groups: self.groups,
+            split: None,
             api: self.api.as_deref().map(Into::into),
             pipeline_order: self.pipeline_order.as_deref().map(Into::into),
             placement: self.placement.clone(),
@@ -160,10 +161,16 @@ impl Settings {
     }
 }
 
+const FIRST_SPLIT: &str = "Once the bucket has several groups, only keys with a common {tag} have comparable fencing \
+    tokens, and keep their order in a watch. Work across groups is slower, and RENAME to another slot copies the value.";
+
 fn groups(text: &str) -> Result<u16, String> {
-    let count = if text == "auto" { Some(1) } else { text.parse().ok() };
-    let count = count.filter(|count| (1..=GROUPS_MAX).contains(count));
-    count.ok_or_else(|| format!("write auto, or a number from 1 to {GROUPS_MAX}"))
+    let count = match text {
+        "never" => Some(0),
+        "auto" => Some(1),
+        _ => text.parse().ok().filter(|count| (1..=GROUPS_MAX).contains(count)),
+    };
+    count.ok_or_else(|| format!("write auto, never, or a number from 1 to {GROUPS_MAX}"))
 }
 
 fn ttl(text: &str) -> Result<Ttl, String> {
@@ -202,12 +209,18 @@ pub(crate) fn run(command: &BucketCommand, session: &mut Session) -> Result<(), 
         BucketCommand::Create(settings) => put(settings, "if-none-match", session),
         BucketCommand::Set(settings) => {
             // Only a table's quota can change. The node would also take one for a table that does not exist.
+            let mut is_first_split = false;
             if dynamodb::named_by(&settings.name).is_none() {
-                ask_about_fewer_copies(settings, session)?;
+                let before = read(&settings.name, session)?;
+                is_first_split = settings.groups > Some(0) && before.split == Some(false);
+                ask_about_fewer_copies(settings, before.n, session)?;
             } else if settings.bytes_max > Some(ByteSize(0)) || settings.requests_max > Some(0) {
                 read(&settings.name, session)?;
             }
             put(settings, "if-match", session)?;
+            if is_first_split && !session.json {
+                note(FIRST_SPLIT);
+            }
             let moves_data = settings.n.is_some() || settings.placement.is_some();
             // The bucket has changed even if its partitions can't move yet, so a failed plan is only a note.
             if moves_data
@@ -254,12 +267,11 @@ fn show_groups(bucket: &str, session: &mut Session) -> Result<(), Failure> {
     Ok(())
 }
 
-fn ask_about_fewer_copies(settings: &Settings, session: &mut Session) -> Result<(), Failure> {
+fn ask_about_fewer_copies(settings: &Settings, now: u8, session: &Session) -> Result<(), Failure> {
     let wanted = match &settings.placement {
         Some(PlacementView::ByDc(by_dc)) => Some(by_dc.values().copied().fold(0, u8::saturating_add)),
         Some(PlacementView::Named(_)) | None => settings.n,
     };
-    let now = read(&settings.name, session)?.n;
     match wanted {
         Some(n) if (1..now).contains(&n) => settings
             .consent
@@ -334,12 +346,12 @@ fn table(all: &BucketsView, is_for_person: bool, accounts: Option<&AccountsView>
 /// The cell that says whether a bucket is split, that is, spread over several Raft groups. DynamoDB's tables and
 /// indexes all lie in one bucket (`pool`), and are split if that is.
 fn split(bucket: &BucketView, all: &BucketsView) -> &'static str {
-    let groups = match bucket.mode {
-        BucketMode::Consistent => bucket.groups,
-        BucketMode::Table | BucketMode::Index => all.pool.as_ref().and_then(|tables_bucket| tables_bucket.groups),
+    let is_split = match bucket.mode {
+        BucketMode::Consistent => bucket.is_split(),
+        BucketMode::Table | BucketMode::Index => all.pool.as_ref().is_some_and(BucketView::is_split),
         _ => return "-",
     };
-    groups.map_or("no", |_| "yes")
+    if is_split { "yes" } else { "no" }
 }
 
 /// Prints every field, also those that this release does not know.

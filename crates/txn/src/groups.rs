@@ -5,7 +5,7 @@
 //! transaction, finishes another node's, drives a split, or merges the feed. Its calls are jobs in [`GROUP_LANGUAGE`],
 //! so they are routed, repeated, ordered and committed like all others. No clock decides an order or an outcome.
 
-pub use crate::coordinator::routing::map::{GroupJob, Map, Needs, Route};
+pub use crate::coordinator::routing::map::{GroupJob, Map, Needs, Route, Run};
 pub use crate::coordinator::task::{CoordinatorTask, Outgoing, Report};
 pub use crate::fuzzing::take_untrusted;
 pub use crate::model::access_plan::AccessPlan;

@@ -166,6 +166,24 @@ planted_bugs! {
     /// A group that replaces a forgotten one serves without being reconciled.
     ResumedServesAtOnce: UnitTest,
 
+    [OF_GROWTH]
+    /// A bucket that can be split later draws a salt, which its first split replaces.
+    FirstSplitChangesSalt: Run("growth"),
+    /// The fields of hashes expire by the group's time until the first split.
+    CalendarStartsAtSplit: Run("growth"),
+    /// The first split does not wait until the strays have been moved.
+    SplitLeavesStrays: Run("growth"),
+    /// The copy of a stray lacks what is written meanwhile.
+    StrayCopyMissesWrites: Scenario("growth::a_renamed_list_is_written_while_it_moves"),
+    /// `RENAME` makes a stray while the first split is under way.
+    StrayMadeDuringSplit: Scenario("growth::a_renamed_list_is_written_while_it_moves"),
+    /// A bucket forgets that it has given out fencing tokens, or served a watch.
+    GuaranteeUnrecorded: Scenario("growth::a_bucket_that_a_split_would_hurt_stays_whole"),
+    /// Only its leader's memory knows that a bucket's work would span groups.
+    CrossingForgotten: Scenario("growth::a_bucket_that_a_split_would_hurt_stays_whole"),
+    /// New readers get a lock for which a writer waits.
+    ReadersStarveWriter: Scenario("growth::pipelined_readers_let_a_writer_through"),
+
     // Real bugs that a search has found, planted again.
     [REGRESSIONS]
     /// A page of a scan reads groups of which only some have applied a flush.

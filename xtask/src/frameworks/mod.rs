@@ -70,6 +70,7 @@ const BUCKET: &str = "redis";
 const MEMCACHED_BUCKET: &str = "strong";
 
 const PROGRAM_TIME_MAX: Duration = Duration::from_secs(300);
+const SPLIT_PAUSE: Duration = Duration::from_secs(1);
 
 #[derive(Default, clap::Args)]
 pub struct Options {
@@ -82,6 +83,9 @@ pub struct Options {
     /// Split the programs' buckets over so many groups. The leader of the first is killed.
     #[arg(long, value_name = "COUNT")]
     groups: Option<u16>,
+    /// Give each program a whole bucket, and split that while the program runs.
+    #[arg(long, conflicts_with = "groups")]
+    split_midway: bool,
 }
 
 pub fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
@@ -96,7 +100,7 @@ pub fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
     let tools = Tools::install(root)?;
     let torc = options.torc.clone().map_or_else(|| server::build_quickly(root), Ok)?;
     if !programs.is_empty() {
-        kill_leaders(&programs, &tools, &torc, &real_servers(root)?, options.groups)?;
+        kill_leaders(&programs, &tools, &torc, &real_servers(root)?, options)?;
     }
     if has_failover {
         failover::run(&tools, &torc)?;
@@ -123,7 +127,7 @@ fn kill_leaders(
     tools: &Tools,
     torc: &Path,
     real_servers: &str,
-    groups: Option<u16>,
+    options: &Options,
 ) -> anyhow::Result<()> {
     programs.iter().try_for_each(|name| tools.prepare(name))?;
     let mut server = Server::start(
@@ -132,7 +136,7 @@ fn kill_leaders(
         &tools.emptied("cluster")?,
         Durability::Always,
     )?;
-    if let Some(groups) = groups {
+    if let Some(groups) = options.groups {
         [BUCKET, MEMCACHED_BUCKET]
             .iter()
             .try_for_each(|bucket| server.split(bucket, groups))?;
@@ -151,7 +155,10 @@ fn kill_leaders(
         } else {
             BUCKET
         };
-        let leader = take_turn(&mut server, bucket, command, tools)
+        if options.split_midway {
+            server.make_whole(bucket)?;
+        }
+        let leader = take_turn(&mut server, bucket, command, tools, options)
             .with_context(|| format!("{name} failed; the logs are below {}", tools.folder.display()))?;
         println!(
             "{name}: ok in {:.1} s; it killed n{}",
@@ -163,7 +170,13 @@ fn kill_leaders(
 }
 
 /// Runs one program, and returns which node it has killed.
-fn take_turn(server: &mut Server, bucket: &'static str, mut command: Command, tools: &Tools) -> anyhow::Result<usize> {
+fn take_turn(
+    server: &mut Server,
+    bucket: &'static str,
+    mut command: Command,
+    tools: &Tools,
+    options: &Options,
+) -> anyhow::Result<usize> {
     let mut urls: Vec<_> = server
         .addresses
         .iter()
@@ -184,7 +197,12 @@ fn take_turn(server: &mut Server, bucket: &'static str, mut command: Command, to
         .env("REDIS_URLS", urls.join(" "))
         .env("MEMCACHED_ADDRESSES", memcached.join(" "))
         .env("LEADER_PID", server.pids[leader.node].to_string());
-    children::run_aside(&mut command, &folder.join("output.txt"), PROGRAM_TIME_MAX)?;
+    let mut run = || children::run_aside(&mut command, &folder.join("output.txt"), PROGRAM_TIME_MAX);
+    if options.split_midway {
+        server.split_during(bucket, SPLIT_PAUSE, run)?;
+    } else {
+        run()?;
+    }
 
     leader.revive(server).map(|()| leader.node)
 }

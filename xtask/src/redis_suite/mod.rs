@@ -10,6 +10,7 @@ mod report;
 mod table;
 
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use anyhow::{Context, bail};
 
@@ -17,6 +18,10 @@ use crate::packages;
 use crate::redis_suite::expectations::{Expectations, Judgement};
 use crate::redis_suite::report::TestResult;
 use crate::server::{self, Durability, Kind, Server};
+
+/// The consistent bucket in which the units run.
+const BUCKET: &str = "strong";
+const SPLIT_PAUSE: Duration = Duration::from_millis(300);
 
 /// What to run, against what.
 #[derive(Debug, Default, clap::Args)]
@@ -34,6 +39,9 @@ pub struct Options {
     /// Leave the totals in docs/reference/redis.md as they are (for servers other than Torc).
     #[arg(long)]
     no_page: bool,
+    /// Give each unit a whole bucket, and split that while the unit runs.
+    #[arg(long, conflicts_with = "port")]
+    split_midway: bool,
     /// A `torc` to use in place of this tree's.
     #[arg(long, value_name = "BIN")]
     torc: Option<PathBuf>,
@@ -82,7 +90,14 @@ pub fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
     let mut judged: Vec<(TestResult, Judgement)> = Vec::new();
     let mut complaints = Vec::new();
     for unit in units {
-        let report = drive::unit(&source, &folder, unit, &address, &expectations.skipped(unit))?;
+        let run = || drive::unit(&source, &folder, unit, &address, &expectations.skipped(unit));
+        let report = match cluster.as_ref().filter(|_| options.split_midway) {
+            Some(cluster) => {
+                cluster.make_whole(BUCKET)?;
+                cluster.split_during(BUCKET, SPLIT_PAUSE, run)?
+            }
+            None => run()?,
+        };
         for failure in &report.setup_failures {
             println!("  {unit}: preparation failed: {failure}");
         }
@@ -119,7 +134,7 @@ pub fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
     for (unit, test) in expectations.unknown(&results, units) {
         complaints.push(format!("{unit}: there is no test `{test}`; correct its exception"));
     }
-    if !options.no_page {
+    if !options.no_page && !options.split_midway {
         if *units == all_units {
             let summary = root.join("docs/reference/redis.md");
             let page = std::fs::read_to_string(&summary)?;

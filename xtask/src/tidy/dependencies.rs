@@ -22,6 +22,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
         &[
             "torc-txn",
             "torc-redis",
+            "torc-scripts",
             "torc-dynamodb",
             "torc-etcd",
             "torc-core",

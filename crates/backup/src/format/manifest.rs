@@ -293,6 +293,11 @@ impl Content {
 }
 
 impl SavedMark {
+    /// True if the bucket had slots, and had yet to divide them.
+    pub(crate) fn is_of_one_group(&self) -> bool {
+        self.group_times.len() == 1 || BackupPoint::from(self).has_slot_names()
+    }
+
     /// The backup point's date: by the saving node's clock if the leader's was far ahead, and otherwise by the
     /// leader's.
     pub(crate) fn date_ms(&self) -> u64 {

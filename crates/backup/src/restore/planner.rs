@@ -3,6 +3,7 @@
 //! points*, `first` and `last`; the live bucket may have the rest.
 
 use torc_core::access::TABLE_PREFIX;
+use torc_core::base::features;
 use torc_core::base::id::BucketId;
 use torc_core::base::time::Wall;
 use torc_core::cluster::backups::{Task, TaskProgress};
@@ -12,7 +13,7 @@ use torc_txn::feed::RESTORE_STEP;
 
 use crate::archive::access::Archive;
 use crate::error::{Error, Result};
-use crate::format::manifest::{Binary, Content, Manifest, SavedBucket, SavedMark, sum};
+use crate::format::manifest::{Binary, Content, Manifest, SavedBucket, SavedGroup, SavedMark, sum};
 use crate::format::names::folder_of;
 use crate::format::sealing::random;
 use crate::restore::choice::{Backups, Chosen};
@@ -296,6 +297,7 @@ impl PlannedRestore {
             // that clients got from the original one.
             match content.group() {
                 Some(group) => {
+                    self.fit_groups(&mut bucket, group, &source, request);
                     bucket.set_base_revision(backups.base_revision(&bucket, &group.last));
                 }
                 None => bucket.restore = u64::from_le_bytes(random()) | 1,
@@ -315,6 +317,25 @@ impl PlannedRestore {
             self.bytes.1 = sum([self.bytes.1, file.unpacked_bytes.saturating_mul(copies)]);
         }
         Ok(())
+    }
+
+    /// Until its first split a bucket may have keys whose records lie in two slots, which only a single group can take.
+    /// And only a split bucket can take the records that groups have written.
+    fn fit_groups(&mut self, bucket: &mut Bucket, saved: &SavedGroup, source: &Source, request: &Request) {
+        let is_earlier = request.until_ms.is_some_and(|until_ms| until_ms < saved.last.date_ms());
+        let reached = if is_earlier { &saved.first } else { &saved.last };
+        let is_split = bucket.groups > 0 || (source.is_split && request.until_ms.is_some());
+        let is_old = self.manifest.version <= Manifest::version_for(features::PREVIOUS);
+        if is_split && !is_old && reached.is_of_one_group() {
+            if bucket.groups > 1 {
+                self.notes.push(format!(
+                    "'{}' comes back as one group, which it may have been at that moment; `torc bucket set --groups` \
+                     splits it again.",
+                    bucket.name
+                ));
+            }
+            bucket.groups = 1;
+        }
     }
 
     fn add_tables(

@@ -225,7 +225,7 @@ impl Import {
         self.has_siblings |= source.bucket_kind == "siblings";
         let is_consistent = view.is_some() && !is_available;
         let mut raiser = Raiser::default();
-        let mut order = SlotOrder::new(is_available || view.is_some_and(|view| view.groups.is_some()));
+        let mut order = SlotOrder::new(is_available || view.is_some_and(|view| view.has_slots()));
         // `existing` is a large key whose first piece the node has skipped, as it does if the key exists. Its further
         // pieces are not sent.
         let mut pieces = Pieces::default();

@@ -175,8 +175,8 @@ struct Bucket {
     /// The bucket keeps concurrent writes side by side, so a row must name the versions that it replaces.
     has_siblings: bool,
     is_consistent: bool,
-    /// The bucket consists of several Raft groups, so rows are sorted to touch few of them in a batch.
-    is_split: bool,
+    /// The bucket may have several Raft groups, so rows are sorted to touch few of them in a batch.
+    has_slots: bool,
     value_bytes_max: usize,
     /// The size at which the bucket refuses writes.
     bytes_max: Option<u64>,
@@ -325,7 +325,7 @@ impl Bucket {
             name: name.to_owned(),
             has_siblings,
             is_consistent,
-            is_split: settings.groups.is_some(),
+            has_slots: settings.has_slots(),
             value_bytes_max: settings.value_bytes_max as usize,
             bytes_max: (settings.bytes_max).filter(|_| settings.eviction.is_none_or(|policy| policy == "noeviction")),
             w: args.w.clone(),
@@ -484,7 +484,7 @@ impl Input<'_> {
         progress: &mut ProgressMeter,
         session: &Session,
     ) -> Result<(), Failure> {
-        let mut order = SlotOrder::new(bucket.is_split);
+        let mut order = SlotOrder::new(bucket.has_slots);
         let bucket = bucket.clone();
         let write = if self.args.hash { hashes::write } else { values::write };
         let mut pool = WorkerPool::start(session, move |session, mut rows: Vec<Row>| {

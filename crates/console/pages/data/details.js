@@ -3,7 +3,7 @@
 import { redraw } from "../dom.js";
 import { percentDecode } from "../text.js";
 import { COLLECTIONS } from "./collections.js";
-import { expiryIn, send } from "./redis.js";
+import { expiryIn, NO_TOUCH, send } from "./redis.js";
 
 /**
  * @typedef {object} Detail It is empty until it is read, and stays so if that fails.
@@ -68,7 +68,7 @@ export class Details {
     redraw();
     const counts = batch.map(({ key, detail }) => [COLLECTIONS[detail.type ?? ""]?.length ?? "STRLEN", key]);
     // Listing a key must not protect it from eviction.
-    const [, ...lengths] = await send(this.bucket, [["CLIENT", "NO-TOUCH", "ON"], ...counts]);
+    const [, ...lengths] = await send(this.bucket, [NO_TOUCH, ...counts]);
     for (const [at, { detail }] of batch.entries()) {
       if (typeof lengths[at] === "number") detail.length = lengths[at];
     }

@@ -97,6 +97,9 @@ export async function run(bucket, commands) {
   throw new ApiError(code === "NOPERM" ? 403 : 0, code, message, code === "UNKNOWN");
 }
 
+/** @type {Command} What follows it in a request does not count as a use of its keys. */
+export const NO_TOUCH = ["CLIENT", "NO-TOUCH", "ON"];
+
 /**
  * Runs the writes if the check holds. In a consistent bucket that is one step. An available bucket has no such step, so
  * it misses a write that falls between the two requests.
@@ -112,7 +115,8 @@ export async function change({ name, mode }, key, check, writes) {
   if (mode === "consistent") {
     const marked = expected === null ? "" : Uint8Array.from([...bytesOf("="), ...expected]);
     const words = [command, ...writes].flatMap((words) => [words.length, ...words]);
-    const [isDone] = await run(name, [["EVAL", CHECKED, 1, key, marked, ...words]]);
+    // Without NO-TOUCH, the bucket would take a revision that is checked for a fencing token, and never split unasked.
+    const [, isDone] = await run(name, [NO_TOUCH, ["EVAL", CHECKED, 1, key, marked, ...words]]);
     if (isDone !== 1) throw conflict();
     return;
   }

@@ -215,7 +215,7 @@ pub(crate) const JOB_MS_MAX: u64 = 4_000;
 pub const SCRIPT_SECONDS: std::ops::RangeInclusive<u32> = (JOB_MS_MAX / 1_000) as u32..=55;
 /// The most groups of all split buckets together. Each costs heartbeats, and a place in the cluster state.
 pub const GROUPS_MAX: u16 = 4_096;
-/// By default a split bucket's group is split above this size, so that moving one takes minutes.
+/// By default a consistent bucket's group is split above this size, so that moving one takes minutes.
 pub const GROUP_BYTES_MAX: u64 = 4 << 30;
 /// Most members of a cluster: its state still fits one message, and a plan for all of them takes seconds.
 pub const CLUSTER_MEMBERS_MAX: usize = 4_096;

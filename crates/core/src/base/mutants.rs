@@ -723,6 +723,16 @@ torc_txn::planted_bugs! {
     /// A member that lacks records is treated as caught up.
     PromotedTooEarly: UnitTest,
 
+    [OF_GROWTH]
+    /// A group splits although much of its work would then need two.
+    CrossingIgnored: Scenario("growth::a_bucket_that_a_split_would_hurt_stays_whole"),
+    /// A new leader splits a bucket before it has seen its work.
+    SplitBeforeSamples: Scenario("growth::a_bucket_that_a_split_would_hurt_stays_whole"),
+    /// A group splits by load although no node could take work over.
+    LoadSplitWithoutIdleNode: Scenario("growth::a_busy_leader_shares_its_work"),
+    /// A bucket splits by load again before the last split has shown its effect.
+    LoadSplitsWithoutRest: Scenario("growth::a_busy_leader_shares_its_work"),
+
     // Real bugs that a search has found, planted again.
     [REGRESSIONS]
     /// Damage starts no scrub while the last pass lies in the future of a clock that was set back.

@@ -16,8 +16,8 @@ use crate::base::mutants::{Mutant, active};
 use crate::cluster::ring::Wanted;
 use crate::cluster::{Answer, Cluster, Command, Copies, Part, Placement, PlacementId, Refusal, tables_bucket};
 use crate::model::bucket::{
-    Api, Bucket, Catalog, Conflict, Databases, Durability, Eviction, Mode, PipelineOrder, Size, StorageClass,
-    TABLES_BUCKET, TABLES_BUCKET_ID, TtlFor,
+    Api, Bucket, Catalog, Conflict, Databases, Durability, Eviction, Mode, PipelineOrder, Size, Splitting,
+    StorageClass, TABLES_BUCKET, TABLES_BUCKET_ID, TtlFor,
 };
 use crate::model::quorum::{DcId, QuorumSize, Replica};
 
@@ -94,12 +94,15 @@ pub enum Flaw {
     /// A bucket with etcd's API was to be a Redis database.
     #[error("a bucket with the 'api' etcd can't have the name of a Redis database's bucket; choose another one")]
     EtcdDatabase,
-    /// A bucket was to get or lose its `groups`.
-    #[error("a whole bucket can't become split, nor a split one whole; create another bucket and copy the records")]
+    /// A bucket without slots was to get `groups`.
+    #[error(
+        "only a consistent bucket of keys that was created with release 0.6.0 in force can be split later; create one, \
+         and copy the keys with `torc export` and `torc import`"
+    )]
     WholeOrSplit,
-    /// The bucket of DynamoDB's tables was to be split while a backup copies it.
-    #[error("the tables can't get 'groups' while a backup runs; wait for it with `torc backup status --wait`")]
-    PoolInBackup,
+    /// A whole bucket was to be split while a backup copies it.
+    #[error("a bucket can't get its first 'groups' while a backup runs; wait for it with `torc backup status --wait`")]
+    SplitInBackup,
     /// This setting can't change, because the bucket's records were written under it.
     #[error(
         "'{0}' can't change, because the bucket's records were written under it; create another bucket and copy them"
@@ -111,11 +114,9 @@ pub enum Flaw {
     /// There would be more than `PLACEMENTS_MAX` placements.
     #[error("a cluster can have {PLACEMENTS_MAX} placements; create the bucket with the same copies as another one")]
     TooManyPlacements,
-    /// Release 0.5.0 could not read the setting.
-    #[error(
-        "'strict' needs release 0.6.0 in force; upgrade all nodes, and end a hold with `torc cluster upgrade finalize`"
-    )]
-    StrictNotUpgraded,
+    /// Release 0.5.0 could not read this setting.
+    #[error("{0} needs release 0.6.0 in force; upgrade all nodes, and end a hold with `torc cluster upgrade finalize`")]
+    NeedsRelease(&'static str),
     /// The time for scripts is out of range, or the bucket runs none.
     #[error(
         "'script_seconds_max' can be {} to {}, in a consistent bucket with the 'api' keys",
@@ -168,7 +169,7 @@ fn check(bucket: &Bucket, wanted: &Wanted) -> Result<(), Flaw> {
     } else if bucket.history_seconds.is_some() {
         return Err(Flaw::OnlyEtcd);
     }
-    if bucket.groups > 0 && bucket.mode != Mode::Consistent {
+    if (bucket.groups > 0 || bucket.splitting != Splitting::AsSet) && bucket.mode != Mode::Consistent {
         return Err(Flaw::OnlyWhole);
     } else if bucket.mode == Mode::Consistent {
         check_consistent(bucket)?;
@@ -205,7 +206,7 @@ pub fn check_etcd(bucket: &Bucket) -> Result<(), Flaw> {
         return Err(Flaw::EtcdDatabase);
     }
     let settings = [
-        ("groups", bucket.groups == 0),
+        ("groups", !bucket.has_slots()),
         ("ttl", bucket.ttl_seconds.is_none()),
         ("ttl_for", bucket.ttl_for == TtlFor::Values),
         ("eviction", bucket.size.eviction == Eviction::Never),
@@ -243,8 +244,7 @@ fn check_fixed(old: &Bucket, new: &Bucket) -> Result<(), Flaw> {
     ];
     let changed = settings.into_iter().find(|(_, is_same)| !is_same);
     changed.map_or(Ok(()), |(name, _)| Err(Flaw::Fixed(name)))?;
-    let may_change = old.id == TABLES_BUCKET_ID && old.groups == 0;
-    if (old.groups == 0) != (new.groups == 0) && !may_change {
+    if old.has_slots() != new.has_slots() || (old.groups > 0 && new.groups == 0) {
         return Err(Flaw::WholeOrSplit);
     }
     Ok(())
@@ -339,6 +339,26 @@ impl Cluster {
         }
     }
 
+    /// Lets a new bucket split by itself, once the upgrade is final.
+    pub fn let_split(&self, bucket: &mut Bucket) {
+        if self.has_feature(features::RELEASE_0_6) {
+            bucket.let_split();
+        }
+    }
+
+    /// Refuses the settings of a bucket that release 0.5.0 could not read, until the upgrade is final.
+    pub fn check_release(&self, bucket: &Bucket) -> Result<(), Flaw> {
+        if self.has_feature(features::RELEASE_0_6) {
+            Ok(())
+        } else if bucket.strict {
+            Err(Flaw::NeedsRelease("'strict'"))
+        } else if bucket.splitting != Splitting::AsSet {
+            Err(Flaw::NeedsRelease("a bucket that splits by itself, or must not split,"))
+        } else {
+            Ok(())
+        }
+    }
+
     /// Checks that the cluster has the features that the bucket's settings need.
     fn check_features(&self, bucket: &Bucket) -> Result<(), Flaw> {
         let has_size = bucket.size != Size::default();
@@ -359,10 +379,7 @@ impl Cluster {
         {
             return Err(Flaw::NotUpgraded);
         }
-        if bucket.strict && !self.has_feature(features::RELEASE_0_6) {
-            return Err(Flaw::StrictNotUpgraded);
-        }
-        Ok(())
+        self.check_release(bucket)
     }
 
     pub(super) fn set_events(&mut self, events: u16) -> Result<Answer, Refusal> {
@@ -486,8 +503,8 @@ impl Cluster {
     pub(super) fn adjust(&mut self, bucket: Bucket, wanted: Wanted) -> Result<Answer, Refusal> {
         let (old, id) = self.buckets.get(&bucket.id).ok_or(Refusal::Unknown)?;
         let placement = self.placements.get(id).ok_or(Refusal::Unknown)?;
-        if bucket.id == TABLES_BUCKET_ID && old.groups == 0 && bucket.groups > 0 {
-            self.may_split_tables_bucket()?;
+        if old.begins_whole() && old.groups == 0 && bucket.groups > 0 {
+            self.check_first_split()?;
         }
         check_fixed(old, &bucket)?;
         check(&bucket, &wanted)?;

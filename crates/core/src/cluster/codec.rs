@@ -16,7 +16,7 @@ use crate::cluster::{
     Placement, PlacementId, SlotGroup, Stage, Step,
 };
 use crate::model::bucket::{
-    Api, Bucket, Conflict, Durability, Eviction, Mode, PipelineOrder, Quota, Size, StorageClass, TtlFor,
+    Api, Bucket, Conflict, Durability, Eviction, Mode, PipelineOrder, Quota, Size, Splitting, StorageClass, TtlFor,
 };
 use crate::model::quorum::QuorumSize;
 use crate::raft::MemberId;
@@ -45,6 +45,10 @@ const WITH_HISTORY: u64 = 1 << 39;
 const WITH_SCRIPT_TIME: u64 = 1 << 40;
 /// Added to the id of a strict bucket.
 const STRICT: u64 = 1 << 41;
+/// Added to the id of a bucket with [`Splitting::Auto`].
+const SPLITS_UNASKED: u64 = 1 << 42;
+/// Added to the id of a bucket with [`Splitting::Never`].
+const NEVER_SPLITS: u64 = 1 << 43;
 /// A member's flag: it was removed. The flags share the byte that every release has for `is_gone`.
 const GONE: u8 = 1;
 /// A member's flag: the name of its machine follows.
@@ -123,6 +127,8 @@ impl Packed for Bucket {
             + ORDERED_BY_KEY * u64::from(self.pipeline_order == PipelineOrder::Key)
             + OF_ETCD * u64::from(self.api == Api::Etcd)
             + STRICT * u64::from(self.strict)
+            + SPLITS_UNASKED * u64::from(self.splitting == Splitting::Auto)
+            + NEVER_SPLITS * u64::from(self.splitting == Splitting::Never)
             + TTL_FOR_ALL * u64::from(self.ttl_for == TtlFor::All);
         (u64::from(self.id.0) + flags).pack(out);
         (self.name.clone(), self.mode, self.n).pack(out);
@@ -161,6 +167,8 @@ impl Packed for Bucket {
                     | OF_ETCD
                     | TTL_FOR_ALL
                     | STRICT
+                    | SPLITS_UNASKED
+                    | NEVER_SPLITS
                     | WITH_QUOTAS
                     | WITH_HISTORY
                     | WITH_SCRIPT_TIME))
@@ -200,6 +208,12 @@ impl Packed for Bucket {
             0 => PipelineOrder::Connection,
             _ => PipelineOrder::Key,
         };
+        let splitting = match first & (SPLITS_UNASKED | NEVER_SPLITS) {
+            0 => Splitting::AsSet,
+            SPLITS_UNASKED => Splitting::Auto,
+            NEVER_SPLITS => Splitting::Never,
+            _ => return Err(Malformed),
+        };
         let ttl_for = match first & TTL_FOR_ALL {
             0 => TtlFor::Values,
             _ => TtlFor::All,
@@ -226,6 +240,7 @@ impl Packed for Bucket {
             requests_max,
             table_quotas,
             groups,
+            splitting,
             pipeline_order,
             restore,
             is_hidden,

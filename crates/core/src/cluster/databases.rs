@@ -61,12 +61,16 @@ impl Cluster {
             return None;
         }
         let name = Bucket::name_of_database(number);
-        let is_free = self.bucket_named(&name).is_none();
-        is_free.then(|| Bucket {
+        if self.bucket_named(&name).is_some() {
+            return None;
+        }
+        let mut bucket = Bucket {
             n: self.wanted_by_unused().copies(),
             value_bytes_max: VALUE_BYTES_MAX_MAX,
             ..Bucket::consistent(BucketId(RESERVED_IDS + u32::from(number)), &name)
-        })
+        };
+        self.let_split(&mut bucket);
+        Some(bucket)
     }
 
     /// The reserved id for a new bucket of this name, if it is an unused bucket. Also maps the bucket's Redis database

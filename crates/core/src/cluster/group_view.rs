@@ -3,6 +3,7 @@
 //! A *split* bucket has several groups, each with a range of *slots* (classes of keys). A group splits by giving some
 //! of its slots to a new group, its *child*. A *rescue* founds a group anew after it has lost its majority.
 
+pub use torc_txn::Guarantee;
 use torc_txn::slots::SlotRange;
 
 use crate::base::id::{BucketId, GroupId, NodeId};
@@ -34,8 +35,8 @@ pub struct GroupView {
     pub proposals: u64,
     /// At the leader of a split bucket's group: the size of its keys, if that is known.
     pub bytes: Option<u64>,
-    /// At the leader of a split bucket's group: why it stays above `group_bytes_max`.
-    pub oversize: Option<Oversize>,
+    /// At the leader: why the group should be split, and why it is not.
+    pub overgrown: Option<(Strain, SplitObstacle)>,
     /// At the leader of a split bucket's group: after a rescue, it serves no client until all groups agree on their
     /// shared records.
     pub awaits_reconciling: bool,
@@ -43,15 +44,34 @@ pub struct GroupView {
     pub locks: usize,
 }
 
-/// Why a group is not split although it is too large.
+/// Why a group should be split.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Oversize {
-    /// This slot has nearly all of its bytes.
+pub enum Strain {
+    /// It has so many bytes, which is more than `group_bytes_max`.
+    Size(u64),
+    /// It keeps its leader busy while another node is not.
+    Load,
+}
+
+/// Why a group is not split although it should be.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum SplitObstacle {
+    /// This slot has most of its bytes, or of its work.
     Slot(u16),
     /// The bucket has a size limit, and one half would have more bytes than its share of that.
     Uneven,
     /// The cluster has as many groups as it may.
     TooManyGroups,
+    /// Some node has no room for a copy of the keys that would move.
+    NoRoom,
+    /// Clients rely on this.
+    Guarantee(Guarantee),
+    /// Over 5 % of the work would need both groups.
+    Crossing,
+    /// The bucket lets scripts run for longer than a transaction may.
+    LongScripts,
+    /// The names of the bucket's records have no slots.
+    NoSlots,
 }
 
 impl GroupView {

@@ -11,11 +11,13 @@ use std::collections::BTreeMap;
 
 use torc_txn::slots::{SLOTS, SlotRange};
 
+use crate::base::features;
 use crate::base::id::{BucketId, GroupId, NodeId, PartitionId};
 use crate::base::limits::GROUPS_MAX;
 use crate::base::mutants::{Mutant, active};
+use crate::cluster::backups::JobKind;
 use crate::cluster::ring::{Partitions, placement_hash};
-use crate::cluster::{Answer, Cluster, Command, Part, PlacementId, Refusal};
+use crate::cluster::{Answer, Cluster, Command, Flaw, Part, PlacementId, Refusal};
 use crate::model::bucket::Bucket;
 
 /// At most this many groups of a bucket are split at a time.
@@ -76,6 +78,28 @@ impl Cluster {
     pub(crate) fn has_room_for_split(&self, bucket: BucketId) -> bool {
         let children = self.groups_of(bucket).filter(|(_, group)| !group.is_serving);
         children.count() < SPLITS_MAX && self.slot_groups.len() < GROUPS_MAX.into()
+    }
+
+    /// The command that makes a whole bucket a split one of a single group, if it can become that now.
+    #[must_use]
+    pub(crate) fn to_allow_splits(&self, id: BucketId) -> Option<Command> {
+        let (old, _) = (self.buckets.get(&id)).filter(|(old, _)| old.begins_whole() && old.groups == 0)?;
+        self.check_first_split().ok()?;
+        let new = Bucket {
+            groups: 1,
+            ..old.clone()
+        };
+        Some(self.to_adjust(new, self.wanted_by(id)?.clone()))
+    }
+
+    /// Refuses to split a whole bucket before all nodes support that, and during a backup, which must save the bucket's
+    /// settings as they were for its records.
+    pub(super) fn check_first_split(&self) -> Result<(), Flaw> {
+        match &self.backups().job {
+            _ if !self.has_feature(features::SPLITS) => Err(Flaw::NotUpgraded),
+            Some(job) if job.kind == JobKind::Backup => Err(Flaw::SplitInBackup),
+            _ => Ok(()),
+        }
     }
 
     /// True for the child of a split that is under way, unless the bucket is empty and awaits a restore.
@@ -285,10 +309,9 @@ impl Cluster {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::features;
     use crate::base::time::Time;
     use crate::cluster::ring::Wanted;
-    use crate::cluster::{Conditions, Flaw, LivenessView, Member, Planner, PlannerTask, RingPlan};
+    use crate::cluster::{Conditions, LivenessView, Member, Planner, PlannerTask, RingPlan};
     use crate::raft::MemberId;
 
     fn created(nodes: usize, features: u64, groups: u16) -> Result<(Cluster, BucketId), Refusal> {

@@ -1,13 +1,11 @@
 //! The consistent bucket that holds all of DynamoDB's tables. Like the bucket of a Redis database it does not exist (is
 //! *unused*) until its first request creates it. It is never dropped, so its id is the same in every cluster, and of
-//! its settings only replication, groups and quotas can change. It is the only bucket that can begin as one Raft group
-//! (*whole*) and later get several (*split*), because its record keys always contain the slot by which a split bucket
-//! divides them.
+//! its settings only replication, groups and quotas can change. It begins as one Raft group (*whole*) and can
+//! later get several (*split*), because its record keys always contain the slot by which a split bucket divides them.
 
 use crate::base::features;
 use crate::base::limits::TABLE_QUOTAS_MAX;
-use crate::cluster::backups::JobKind;
-use crate::cluster::{Cluster, Command, Flaw};
+use crate::cluster::{Cluster, Flaw};
 use crate::model::bucket::{Bucket, TABLES_BUCKET, TABLES_BUCKET_ID};
 
 fn tables_bucket(n: u8) -> Bucket {
@@ -22,6 +20,7 @@ pub(super) fn check(bucket: &Bucket) -> Result<(), Flaw> {
     let allowed = Bucket {
         id: bucket.id,
         groups: bucket.groups,
+        splitting: bucket.splitting,
         requests_max: bucket.requests_max,
         table_quotas: bucket.table_quotas.clone(),
         ..tables_bucket(bucket.n)
@@ -33,30 +32,6 @@ pub(super) fn check(bucket: &Bucket) -> Result<(), Flaw> {
 }
 
 impl Cluster {
-    /// The command that lets the unsplit tables' bucket split by its size, if it can now and has other nodes to spread
-    /// to.
-    #[must_use]
-    pub(crate) fn to_split_tables_bucket(&self) -> Option<Command> {
-        let (old, _) = self.buckets.get(&TABLES_BUCKET_ID).filter(|(old, _)| old.groups == 0)?;
-        let new = Bucket {
-            groups: 1,
-            ..old.clone()
-        };
-        let wanted = self.wanted_by(TABLES_BUCKET_ID)?.clone();
-        (self.may_split_tables_bucket().is_ok() && self.holders().values().sum::<usize>() > 1)
-            .then(|| self.to_adjust(new, wanted))
-    }
-
-    /// Refuses a split before all nodes support it, and during a backup, whose cursor in the whole bucket would mean
-    /// nothing in the split one.
-    pub(super) fn may_split_tables_bucket(&self) -> Result<(), Flaw> {
-        match &self.backups().job {
-            _ if !self.has_feature(features::SPLITS) => Err(Flaw::NotUpgraded),
-            Some(job) if job.kind == JobKind::Backup => Err(Flaw::PoolInBackup),
-            _ => Ok(()),
-        }
-    }
-
     /// The tables' bucket, if its next use will create it.
     pub(super) fn unused_tables_bucket(&self) -> Option<Bucket> {
         let is_unused = self.has_feature(features::TABLES) && !self.buckets.contains_key(&TABLES_BUCKET_ID);

@@ -24,7 +24,15 @@ pub(crate) fn database_of(raft_log: &RaftLog, languages: &Languages, site: &Site
     let is_first = raft_log.group == GroupId::of(id);
     let created = site.catalog.bucket(id).filter(|bucket| is_first && !bucket.is_hidden);
     let base_revision = created.map_or(0, |bucket| bucket.base_revision());
-    Database::new(languages.only(language.unwrap_or(language_of(id)))).with_base_revision(base_revision)
+    let cluster = site.routing.ring().cluster();
+    let may_have_slot_names = is_first && id != TABLES_BUCKET_ID && cluster.has_feature(features::RELEASE_0_6);
+    let slotted = site
+        .catalog
+        .bucket(id)
+        .filter(|bucket| may_have_slot_names && bucket.has_slots());
+    Database::new(languages.only(language.unwrap_or(language_of(id))))
+        .with_base_revision(base_revision)
+        .with_slot_names(slotted.map(|_| cluster.salt_of(id)))
 }
 
 /// The context of a job that begins now in a group; `None` if the bucket is gone.
@@ -83,7 +91,8 @@ pub(crate) fn bucket_context(bucket: BucketId, limits: JobLimits, site: &mut Sit
         asker: Asker::default(),
         is_unlogged: false,
         background_records_max: Some(page_at(site.background.transfers.share(), u32::MAX, usize::MAX).0),
-        may_split: bucket.id == TABLES_BUCKET_ID,
+        may_split: bucket.begins_whole(),
+        has_tables: bucket.id == TABLES_BUCKET_ID,
         split: (bucket.groups > 0).then(|| Split {
             salt: cluster.salt_of(bucket.id),
             slots: SlotRange::default(),

@@ -99,6 +99,19 @@ pub enum PipelineOrder {
     Key,
 }
 
+/// When a consistent bucket of keys is split. Unless it is `AsSet`, the names of its records have slots from the start.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum Splitting {
+    /// A bucket with `groups` splits whenever a group grows too large, since its operator has asked for that. One
+    /// without has no slots and stays whole, unless it is the tables' bucket.
+    #[default]
+    AsSet,
+    /// It splits where that pays, and weakens nothing that its clients use.
+    Auto,
+    /// It keeps the groups that it has.
+    Never,
+}
+
 /// Which writes to an available bucket get its default time to live. A consistent bucket acts as with `All`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum TtlFor {
@@ -189,6 +202,7 @@ pub struct Bucket {
     pub table_quotas: BTreeMap<Arc<str>, Quota>,
     /// The least number of groups of a split bucket; 0 for a whole bucket.
     pub groups: u16,
+    pub splitting: Splitting,
     /// Only a consistent bucket can have an order other than the default.
     pub pipeline_order: PipelineOrder,
     /// Tells the bucket from earlier ones of its name; 0 if it needs none. An odd number was drawn by a restore, and an
@@ -248,6 +262,25 @@ impl Bucket {
         }
     }
 
+    /// Lets a bucket that is yet to be created split by itself, if it is of a kind that can. That needs release 0.6.0.
+    pub fn let_split(&mut self) {
+        if self.mode == Mode::Consistent && self.api == Api::Keys && !self.has_slots() {
+            self.splitting = Splitting::Auto;
+        }
+    }
+
+    /// True if the bucket is split, or can be.
+    #[must_use]
+    pub fn has_slots(&self) -> bool {
+        self.groups > 0 || self.begins_whole()
+    }
+
+    /// True if the bucket begins whole, and can be split later.
+    #[inline]
+    pub(crate) fn begins_whole(&self) -> bool {
+        self.splitting != Splitting::AsSet || self.id == TABLES_BUCKET_ID
+    }
+
     /// The bucket's name in status and metrics, which no other bucket has.
     #[must_use]
     pub fn label(&self) -> String {
@@ -303,6 +336,7 @@ impl Bucket {
             requests_max: 0,
             table_quotas: BTreeMap::new(),
             groups: 0,
+            splitting: Splitting::AsSet,
             pipeline_order: PipelineOrder::Connection,
             restore: 0,
             is_hidden: false,

@@ -90,6 +90,10 @@ impl Node {
         let now = self.site.now.time;
         let may_change = self.consistent.can_copy(&name, &name) || self.site.damage.is_loss_accepted(&key);
         if !may_change || !self.site.damage.take_fetch(&key, now) {
+            // A transfer may have yet to mark the record as lost on the disk, where it would then seem repaired.
+            if self.site.damage.is_lost(&key) && self.consistent.lacks_records(GroupId::of(key.bucket())) {
+                return self.site.damage.on_repaired(&key, Repaired::ReplicaMissing, now);
+            }
             // A get would cache the record, perhaps while an entry that changes it is being applied.
             let token = records::scan(key.bucket(), key.bounds(), 1, &mut self.site);
             self.unrepairable.checks.insert(token, key);

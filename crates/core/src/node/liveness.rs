@@ -128,6 +128,8 @@ impl Node {
     /// period of gossip.
     pub fn set_usage(&mut self, usage: Usage) {
         self.usage = Some(usage);
+        let liveness = self.liveness_view();
+        (self.consistent.growth).on_usage(usage.busy_percent, &liveness, self.site.now.time);
     }
 
     /// What this node sees of the members.

@@ -99,6 +99,9 @@ impl Bucket {
         if !self.tx.is_sampled() {
             return;
         }
+        let values = Vec::from_iter(values);
+        let hash = names::Hash::of(table.salt, values.iter().copied());
+        self.tx.sample_slot(hash.hash_prefix().slot().0);
         let mut key = table.name.clone().into_bytes();
         for value in values {
             key.push(b'/');

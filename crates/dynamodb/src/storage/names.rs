@@ -91,6 +91,10 @@ impl Hash {
 pub(crate) struct HashPrefix(pub [u8; 5]);
 
 impl HashPrefix {
+    pub(crate) fn slot(self) -> Slot {
+        Slot(u16::from_be_bytes([self.0[0], self.0[1]]) >> 2)
+    }
+
     pub(crate) fn of(name: &[u8]) -> Option<Self> {
         name.get(3..)?.first_chunk().copied().map(Self)
     }

@@ -133,9 +133,20 @@ table! {
         "Start or replace the nodes that `torc status` names, or free space on them. If the cluster has all the \
          groups that it may have, raise group_bytes_max. If keys lie unevenly, spread them over more tags, or raise \
          group_bytes_max.";
+    SPLIT_DECLINED = "split_declined", Warning, Cluster, "guide/split-buckets.md#when-a-bucket-stays-whole",
+        alert "TorcSplitDeclined" after "15m":
+        "a consistent bucket outgrows its nodes or its leader, and does not split because that would hurt its clients",
+        "Give keys that are used together a common {tag}, and move locks to a bucket of their own. \
+         `torc bucket set NAME --groups 8` splits it all the same, `--groups auto` lets it split by size, and \
+         `--groups never` ends this finding.";
+    BUCKET_CANNOT_SPLIT = "bucket_cannot_split", Warning, Cluster, "guide/split-buckets.md#when-a-bucket-stays-whole",
+        alert "TorcBucketCannotSplit" after "15m":
+        "a consistent bucket of an earlier release outgrows its nodes, and can't split",
+        "Stop its writers, and copy it into a new bucket with `torc export` and `torc import`. If its disks have room \
+         for it, raise group_bytes_max.";
     SLOT_TOO_LARGE = "slot_too_large", Warning, Cluster, "guide/split-buckets.md#splits",
         alert "TorcSlotTooLarge" after "15m":
-        "one slot keeps a group above group_bytes_max, and no split can divide a slot",
+        "one slot keeps a group above group_bytes_max or its leader busy, and no split can divide a slot",
         "Spread its data over more tags, keys or partition keys; CLUSTER KEYSLOT tells the slot of a key. If the \
          disks have room for it, raise group_bytes_max.";
     GROUP_UNRECONCILED = "group_unreconciled", Critical, Cluster, "operations/recovery.md#split-buckets",

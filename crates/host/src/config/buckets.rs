@@ -137,9 +137,12 @@ impl Config {
     /// serves, and all members can read the settings.
     pub fn first_buckets(&self, founders: &[Member]) -> Vec<Bucket> {
         let is_upgraded = |member: &Member| member.features & features::RELEASE_0_6 != 0;
-        let is_known = |bucket: &Bucket| !bucket.strict || founders.iter().all(is_upgraded);
+        let are_upgraded = founders.iter().all(is_upgraded);
         let mut buckets = self.all_buckets();
-        buckets.retain(|bucket| bucket.id.0 <= FOUNDING_ID_MAX && is_known(bucket));
+        buckets.retain(|bucket| bucket.id.0 <= FOUNDING_ID_MAX && (are_upgraded || !bucket.strict));
+        if are_upgraded {
+            buckets.iter_mut().for_each(Bucket::let_split);
+        }
         buckets
     }
 

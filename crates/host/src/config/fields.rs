@@ -217,8 +217,7 @@ const TOP_FIELDS: &[Field] = &[
         "group_bytes_max",
         Kind::Size(1 << 20, 1 << 40),
         "4GiB",
-        "The size above which a group of a [split bucket](../guide/split-buckets.md) is split; a sixteenth of it while \
-         the bucket has fewer than four groups for each node",
+        "The size above which a Raft group of a consistent bucket is [split](../guide/split-buckets.md#splits)",
     ),
     field("console", Kind::Flag, "true", "Serve the web console at `/console/`"),
     field(

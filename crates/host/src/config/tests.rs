@@ -315,6 +315,9 @@ fn a_cluster_is_founded_with_the_listed_buckets() {
         n: 5,
         ..Bucket::consistent(BucketId(40), "jobs")
     });
+    [2, 4]
+        .into_iter()
+        .for_each(|at| expected[at].splitting = torc_core::model::bucket::Splitting::Auto);
     assert_eq!(read(text).expect("legal").first_buckets(&[]), expected);
 }
 

@@ -1,6 +1,6 @@
 //! The expiry of single fields of a hash. A command removes the due fields when it opens the hash. The background
 //! expiry sweep opens the other hashes, which it finds in an index that may still name deleted keys. Fields expire by
-//! the Raft group's clock or, in a bucket of several groups, by its [steady date](torc_txn::SteadyDate).
+//! the Raft group's clock or, in a bucket with slots, by its [steady date](torc_txn::SteadyDate).
 //!
 //! ```text
 //! rows of `sequence`:  0, field → time, date, [which steady calendar]        1 + time, field → nothing
@@ -64,9 +64,9 @@ impl Clock {
         let context = tx.context();
         let (now_ms, calendar, is_trusted) = match tx.steady_date(key) {
             Some(date) => (date.now_ms, Some(date.calendar), true),
-            // Until a group of a split bucket has a steady calendar, it goes by the leader's wall clock. Nothing
-            // expires while that date is disputed.
-            None if tx.is_split() => (context.wall_ms, None, !context.is_wall_clock_skewed),
+            // Until a group has a steady calendar, it goes by the leader's wall clock. Nothing expires while
+            // that date is disputed.
+            None if tx.has_slots() => (context.wall_ms, None, !context.is_wall_clock_skewed),
             None => (context.time_ms, None, true),
         };
         let due_ms = if is_trusted { now_ms } else { 0 };
@@ -99,7 +99,7 @@ impl ExpiryRow {
     /// falls behind in an outage that can't be counted.
     fn only_seems_due(&self, tx: &Tx, clock: Clock) -> bool {
         let context = tx.context();
-        tx.is_split() && self.is_restored(clock) && (context.is_wall_clock_skewed || self.wall_ms >= context.wall_ms)
+        tx.has_slots() && self.is_restored(clock) && (context.is_wall_clock_skewed || self.wall_ms >= context.wall_ms)
     }
 
     /// The expiry, converted from the clock of the fields to the clock by which keys expire.
@@ -153,8 +153,8 @@ impl<'a> Collection<'a> {
         let end = Side::After.of_order(self.clock().due_ms);
         let due = self.sequence.len() / 2..Box::pin(self.sequence.rank(&end)).await?;
         let mut expired = due.end.saturating_sub(due.start);
-        // Only a split bucket has fields that merely seem due.
-        if self.tx.is_split() {
+        // Only a bucket with slots has fields that merely seem due.
+        if self.tx.has_slots() {
             for rank in due {
                 let field = Box::pin(self.sequence.row(rank)).await?.key;
                 expired -= u64::from(!self.is_expired(&field).await?);
@@ -296,7 +296,7 @@ impl<'a> Collection<'a> {
     /// Removes a field that is due. One that only seems due gets a new expiry for the time that is left.
     async fn expire(&mut self, field: &Bytes) -> Result<()> {
         let clock = self.clock();
-        if self.tx.is_split()
+        if self.tx.has_slots()
             && let row = self.expiry_row(field).await?.ok_or(Error::DAMAGED)?
             && row.only_seems_due(self.tx, clock)
         {

@@ -27,6 +27,7 @@ pub(crate) const SPECS: &[Spec] = &[
 ];
 
 async fn dbsize(tx: &Tx, _: &[Bytes]) -> Result<Reply> {
+    tx.need_all_keys()?;
     Ok(Reply::unsigned(tx.key_count()?))
 }
 

@@ -105,7 +105,7 @@ impl Language for Redis {
         });
         let redis = self.clone();
         let flush = SweepTask::new("delayed flush", async move |tx| {
-            delayed_flush::flush_if_due(&redis.tx(tx.clone())).await?;
+            delayed_flush::sweep(&redis.tx(tx.clone())).await?;
             Ok(SweepProgress::Done)
         });
         let field_expiry = SweepTask::new("expiry of hash fields", async move |tx| {

@@ -5,7 +5,7 @@ use std::str::FromStr;
 use bytes::Bytes;
 
 use crate::execution::tx::Tx;
-use crate::memcached::delayed_flush::flush_in;
+use crate::memcached::delayed_flush::{FLUSH_IF_DUE, flush_in};
 use crate::memcached::item::{Item, Mode, NOT_A_NUMBER, NotWritten, Store, ms_until};
 use crate::memcached::{Answer, BAD_LINE, KEY_BYTES_MAX, UNKNOWN, number};
 use crate::protocol::error::{Error, Result};
@@ -104,6 +104,7 @@ async fn change(tx: &Tx, name: &[u8], words: &[&[u8]], data: &Bytes, answer: &mu
             item.write(tx, key, None).await?;
             String::from_utf8_lossy(&item.head.body).into_owned()
         }
+        (FLUSH_IF_DUE, []) => "OK".to_owned(),
         (b"flush_all", [] | [_]) => {
             let delay_ms = ms_until(tx, words.first().map_or(Ok(0), |delay| time_in(delay))?);
             flush_in(tx, delay_ms.max(0) as u64).await?;

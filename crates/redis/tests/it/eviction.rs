@@ -133,3 +133,25 @@ fn a_no_touch_job_has_these_bytes_for_ever() {
     assert_eq!(job.as_bytes()[..], *b"\x80\x80\x00\x02\x03GET\x01k");
     assert_eq!(job.first_key().as_deref(), Some(&b"k"[..]));
 }
+
+/// The heads of one tag lie together in a bucket with slots, so a sample may have none but busy ones.
+#[test]
+fn busy_keys_with_a_common_tag_are_spared() {
+    for eviction in BY_USE {
+        let mut memory = Memory::new(None);
+        memory.let_split(1);
+        memory.context.size = Size {
+            bytes_max: 1 << 30,
+            eviction,
+        };
+        repeat(&mut memory, "SET {hot}# value EX 9000", 1_000);
+        repeat(&mut memory, "SET old# value EX 9000", 2_000);
+        limit_to_contents(&mut memory);
+        for round in 0..6 {
+            repeat(&mut memory, "GET {hot}#", 1_000);
+            repeat(&mut memory, &format!("SET new{round}# value EX 9000"), 500);
+        }
+        let kept = present(&mut memory, "{hot}", 1_000);
+        assert!(kept >= 990, "{eviction:?} keeps {kept}");
+    }
+}

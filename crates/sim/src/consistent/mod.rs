@@ -27,6 +27,7 @@ pub(crate) fn run(plan: &GroupPlan, world: World, keeps_trace: bool) -> Report {
             run_with::<split::ListClients>(plan, world, keeps_trace, ConsistentRun::play)
         }
         RunKind::Pipelines => run_with::<split::Pipelines>(plan, world, keeps_trace, ConsistentRun::play),
+        RunKind::Growth => run_with::<split::Growth>(plan, world, keeps_trace, ConsistentRun::play),
         RunKind::SplitRescue => run_with(plan, world, keeps_trace, |run| {
             run.play_rescue(ConsistentRun::judge_rescued_lists)
         }),

@@ -19,6 +19,7 @@ mod fences;
 mod field_counts;
 mod fixture;
 mod full_disks;
+mod growth;
 mod idle_groups;
 mod joins;
 mod late_primaries;
@@ -150,6 +151,10 @@ const SCENARIOS: &[(&str, Scenario)] = named![
     field_counts::each_replica_has_missed_another_member,
     field_counts::members_come_while_a_set_is_counted,
     full_disks::disks_fill_in_turn_and_then_together,
+    growth::a_bucket_that_a_split_would_hurt_stays_whole,
+    growth::a_busy_leader_shares_its_work,
+    growth::a_renamed_list_is_written_while_it_moves,
+    growth::pipelined_readers_let_a_writer_through,
     idle_groups::a_follower_of_an_idle_group_is_paused,
     idle_groups::all_nodes_of_an_idle_group_crash,
     idle_groups::an_idle_leader_is_left_with_one_follower_of_four,

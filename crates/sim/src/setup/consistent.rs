@@ -4,10 +4,11 @@
 use torc_core::base::id::BucketId;
 use torc_core::base::limits::GROUP_BYTES_MAX;
 use torc_core::consistent::Budget;
-use torc_core::model::bucket::{Api, Bucket, TABLES_BUCKET_ID};
+use torc_core::model::bucket::{Api, Bucket, Eviction, Size, TABLES_BUCKET_ID};
 
 use crate::rng::Rng;
 use crate::setup::kinds::RunKind;
+use crate::setup::releases::ReleasePlan;
 use crate::setup::ring_changes::{Action, RingPlan};
 use crate::setup::{FaultKind, Setup, draw_network};
 
@@ -18,6 +19,7 @@ pub(crate) const DRIFT_PPM_MAX: u64 = 500;
 
 /// The numbers of the seed's random streams. Each choice has its own, so that it shifts no other draws.
 const STREAM: u64 = 40;
+const FIRST_SPLIT_STREAM: u64 = 4_070;
 const BACKLOG_STREAM: u64 = 4_040;
 const STALE_STREAM: u64 = 4_041;
 const SPLIT_STREAM: u64 = 4_044;
@@ -42,8 +44,10 @@ pub struct GroupPlan {
     pub reads: u64,
     /// The reads that ask to be stale, in percent.
     pub stale_reads: u64,
-    /// A split bucket's groups are split at a sixteenth of this.
+    /// A split bucket's groups are split above this size.
     pub group_bytes_max: u64,
+    /// The bucket begins whole. From this time on, in microseconds, the operator asks for so many groups.
+    pub first_split: Option<(u64, u16)>,
     /// How many entries of a thousand are followed by a cut between their leader and its group.
     pub group_cuts: u64,
     /// How many entries of a thousand are followed by a fault, in groups that are being split.
@@ -55,6 +59,12 @@ pub struct GroupPlan {
     /// One host after another is away for long.
     pub has_absences: bool,
 }
+
+/// Only keys with a ttl are evicted.
+const GROWTH_SIZE_LIMIT: Size = Size {
+    bytes_max: 60_000,
+    eviction: Eviction::VolatileLru,
+};
 
 impl Setup {
     /// Turns the setup into that of a run with one bucket, which is consistent.
@@ -106,6 +116,7 @@ impl Setup {
             reads: rng.pick(&[20, 40, 80]),
             stale_reads: Rng::new(self.seed, STALE_STREAM).pick(&[0, 0, 0, 70]),
             group_bytes_max: GROUP_BYTES_MAX,
+            first_split: None,
             group_cuts: 0,
             split_strikes: 0,
             idle_us: 0,
@@ -129,7 +140,7 @@ impl Setup {
     fn make_split(&mut self, rng: &mut Rng) {
         let plan = self.group.as_mut().expect("it was just drawn");
         self.buckets[0].groups = rng.pick(&[1, 1, 2, 2, 3, 4]);
-        plan.group_bytes_max = 16 * rng.pick(&[300, 600, 1_500, 4_000]);
+        plan.group_bytes_max = rng.pick(&[300, 600, 1_500, 4_000]);
         plan.page_records_max = rng.pick(&[7, 20, u32::MAX]);
         self.partitions = rng.pick(&[1, 2, 4]);
         self.hostile_us = self.hostile_us.min(16_000_000);
@@ -151,6 +162,33 @@ impl Setup {
             plan.first_call_us += plan.idle_us;
             self.hostile_us += plan.idle_us;
         }
+    }
+
+    /// Lets some buckets begin whole, with slots in their names. That needs the present release.
+    pub(super) fn draw_first_split(&mut self) {
+        let Some(plan) = &mut self.group else { return };
+        let rng = &mut Rng::new(self.seed, FIRST_SPLIT_STREAM);
+        let bucket = &mut self.buckets[0];
+        let at_us = plan.first_call_us + rng.below(self.hostile_us.saturating_sub(plan.first_call_us).max(1)) / 2;
+        if self.kind == RunKind::Growth {
+            plan.group_bytes_max = rng.pick(&[4_000, 16_000, GROUP_BYTES_MAX]);
+            bucket.size = rng.pick(&[Size::default(), GROWTH_SIZE_LIMIT]);
+        }
+        if self.kind.has_tables() {
+            plan.first_split = self
+                .kind
+                .is_split()
+                .then_some((plan.first_call_us + rng.below(3_000_000), 1));
+            return;
+        } else if self.releases != ReleasePlan::PRESENT
+            || plan.idle_us > 0
+            || (self.kind != RunKind::Growth && rng.percent(60))
+        {
+            return;
+        }
+        let groups = std::mem::take(&mut bucket.groups);
+        plan.first_split = (groups > 0).then_some((at_us, groups));
+        bucket.let_split();
     }
 
     /// Limits the load of a run without faults, in which every call must be served in time.

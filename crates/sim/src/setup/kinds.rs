@@ -26,6 +26,7 @@ pub enum RunKind {
     Tables,
     Split,
     Pipelines,
+    Growth,
     SplitRescue,
     Flushes,
     SplitTables,
@@ -200,10 +201,18 @@ pub static KINDS: &[KindRow] = &[
     KindRow {
         kind: RunKind::Pipelines,
         name: "pipelines",
-        seeds: 6_400_000_000..6_500_000_000,
+        seeds: 6_400_000_000..6_450_000_000,
         search_seeds: 2_000,
         plain_sweep_percent: 20,
         description: "pipelines over the groups of a split bucket, in both orders",
+    },
+    KindRow {
+        kind: RunKind::Growth,
+        name: "growth",
+        seeds: 6_450_000_000..6_500_000_000,
+        search_seeds: 2_000,
+        plain_sweep_percent: 20,
+        description: "scripts, expiring fields, renames and a size limit, in a bucket that begins whole and is split",
     },
     KindRow {
         kind: RunKind::SplitRescue,
@@ -298,7 +307,10 @@ impl RunKind {
 
     /// True if the consistent bucket may have several groups.
     pub(crate) fn is_split(self) -> bool {
-        matches!(self, Self::Split | Self::Pipelines | Self::Flushes | Self::SplitTables) || self.has_rescue()
+        matches!(
+            self,
+            Self::Split | Self::Pipelines | Self::Growth | Self::Flushes | Self::SplitTables
+        ) || self.has_rescue()
     }
 
     /// True if some groups of a split bucket lose their majority for good.

@@ -227,6 +227,7 @@ impl Setup {
     pub fn draw(seed: u64) -> Self {
         let mut setup = Self::draw_for_present_release(seed);
         setup.releases = setup.draw_releases();
+        setup.draw_first_split();
         setup
     }
 

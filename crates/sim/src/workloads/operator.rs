@@ -287,7 +287,7 @@ impl Operator {
         (!running.is_empty()).then(|| self.rng.pick(&running))
     }
 
-    fn propose(&mut self, command: Command, world: &mut World) {
+    pub(crate) fn propose(&mut self, command: Command, world: &mut World) {
         if let Some(host) = self.pick_running(world) {
             world.step(host, Input::Propose(Box::new(command)));
         }

@@ -15,6 +15,7 @@ use torc_frontends::resp::RedisPrograms;
 use crate::excuses::Excuse;
 use crate::languages::journal::Journaling;
 use crate::languages::lists::Lists;
+use crate::setup::kinds::RunKind;
 use crate::world::World;
 use crate::world::disk::SyncMode;
 use crate::world::events::Event;
@@ -75,6 +76,9 @@ impl World {
             languages = languages.with(torc_dynamodb::DynamoDb);
         } else if self.setup.kind.has_tables() {
             languages = languages.with(Journaling);
+        } else if self.setup.kind == RunKind::Growth {
+            let interpreter = Some(Rc::new(torc_scripts::Lua::default()) as _);
+            languages = torc_redis::Redis { interpreter }.into();
         } else if self.setup.kind.is_split() {
             languages = torc_txn::Languages::default().with(Lists::default());
         } else if self.setup.buckets.iter().any(|bucket| bucket.api == Api::Etcd) {

@@ -56,8 +56,10 @@ pub enum Report {
     Published(Bytes, Bytes),
     /// The job has messages, which are not published because nobody knows whether it has committed.
     Unpublished,
-    /// The group should be split at this slot.
-    Median(u16),
+    /// The [run](crate::groups::Run) has had no effect, and is to be cut by groups instead.
+    Declined,
+    /// The group should be split at these slots, in this order.
+    Cuts(Vec<u16>),
     /// No split would help: this slot has nearly all of the group's bytes.
     Indivisible(u16),
     /// The bucket has a size limit, and a split would leave one half with a far larger share of the bytes than of the

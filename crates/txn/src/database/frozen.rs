@@ -48,7 +48,7 @@ impl FrozenGroup {
                 wall_ms: moment.wall_ms,
                 limits: JobLimits::LARGE,
                 is_unlogged: true,
-                split: moment.is_split.then_some(Split { salt, slots }),
+                split: moment.has_slots.then_some(Split { salt, slots }),
                 has_release_0_6: true,
                 ..JobContext::default()
             };

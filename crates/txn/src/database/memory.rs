@@ -70,6 +70,12 @@ impl Memory {
         }
     }
 
+    /// Makes an empty bucket one that begins whole and can be split, with groups that have this salt.
+    pub fn let_split(&mut self, salt: u64) {
+        self.context.may_split = true;
+        self.database.tx.state().salt_of_slots = Some(salt);
+    }
+
     /// Another leader takes over: only the records stay.
     pub fn change_leader(&mut self) {
         self.database = Database::new(self.database.languages().clone());

@@ -105,6 +105,14 @@ impl Database {
         self
     }
 
+    /// Gives a bucket that has no records yet names with slots, so that it can be split later. `salt` must be the one
+    /// that its [groups](crate::Split::salt) will have.
+    #[must_use]
+    pub fn with_slot_names(self, salt: Option<u64>) -> Self {
+        self.tx.state().salt_of_slots = salt;
+        self
+    }
+
     /// `Some` if the [`Step::Scan`] or [`Step::Get`] that the driver has just got needs less than all records whole.
     pub fn wanted_fronts(&self) -> Option<Fronts> {
         self.tx.wanted_fronts.borrow().clone()
@@ -162,20 +170,15 @@ impl Database {
         self.tx.state().take_recovery_actions()
     }
 
-    /// In an unsplit bucket: the last value given to [`Tx::estimate_size`].
-    pub fn estimated_bytes(&self) -> u64 {
-        self.tx.state().estimated_bytes
-    }
-
-    /// In a split bucket: the size of the group's keys. `None` while it is being counted, or while the records of slots
-    /// that have moved to another group are being deleted.
+    /// The size of the group's own records, without those that it retains for new groups. `None` if it is not counted,
+    /// or while the records of slots that have moved to another group are being deleted.
     pub fn group_bytes(&self) -> Option<u64> {
         let state = self.tx.state();
-        let is_settled = state
-            .scope
-            .group()
-            .is_some_and(|group| !group.stored.has_orphaned_range);
-        if is_settled { state.root.bytes } else { None }
+        match state.scope.group() {
+            Some(group) if group.stored.has_orphaned_range => None,
+            None if !state.counts_bytes() => state.estimated_bytes,
+            Some(_) | None => Some(state.root.bytes?.saturating_sub(state.retained_bytes())),
+        }
     }
 
     /// In a split bucket: how many transactions hold or wait for locks in the group.
@@ -312,6 +315,11 @@ impl Database {
         let write_set = std::mem::take(&mut state.write_set);
         // The next job reuses the memory.
         state.write_set.writes = write_set.writes;
+        state.write_set.room.lengths = write_set.room.lengths.cleared();
+        if let Some(slots) = write_set.sampled_slots {
+            let now_ms = state.context.time_ms;
+            state.workload.record(slots, write_set.work.done, now_ms);
+        }
         if write_set.may_write {
             state.trims.writers_work = state.trims.writers_work.saturating_add(write_set.work.done);
             state.backlog.on_writer(write_set.work.done);
@@ -326,6 +334,7 @@ impl Database {
             writes.sort_unstable_by(|a, b| a.0.cmp(&b.0));
         }
         state.record_for_copy(&writes);
+        state.strays.on_writes(&writes);
         if state.list_changes(&writes) {
             signals.push(CHANGED_KEYS_SIGNAL);
         }

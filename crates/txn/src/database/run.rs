@@ -77,6 +77,7 @@ pub(crate) async fn open(tx: &Tx) -> Result<()> {
         let mut state = tx.state();
         state.root = root;
         state.deletions.any = root.revision;
+        state.sweep.on_cleanup(&names::start_of(names::CLEANUPS));
     } else if tx.state().is_newly_split() {
         Box::pin(open::open(tx)).await?;
     }
@@ -94,8 +95,13 @@ pub(crate) async fn open(tx: &Tx) -> Result<()> {
 
 /// The root of a new bucket. It stores the base revision as a restore does, so that a rescue counts on from there.
 fn first_root(tx: &Tx) -> Root {
+    let salt_of_slots = tx.state().salt_of_slots;
     let mut root = Root {
-        salt: tx.random(),
+        salt: salt_of_slots
+            .filter(|_| !active(Mutant::FirstSplitChangesSalt))
+            .unwrap_or_else(|| tx.random()),
+        has_slot_names: salt_of_slots.is_some(),
+        bytes: salt_of_slots.map(|_| 0),
         ..Root::default()
     };
     root.restored.revision_min = tx.state().base_revision;

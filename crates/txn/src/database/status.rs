@@ -1,13 +1,17 @@
 //! What the driver can ask or tell a database between jobs, about its expiry sweep, its locks and its splits.
 
+use std::cell::RefMut;
+
 use bytes::Bytes;
 
 use crate::database::Database;
 use crate::model::names;
+use crate::model::root::Guarantee;
 use crate::model::size_limit::Stored;
 use crate::model::slots::SlotRange;
 use crate::model::sweep::SweepFailure;
 use crate::state::background::backlog::{BEHIND_MS_MIN, CREDIT_MIN, SweepBacklog, TimeIndex};
+use crate::state::background::workload::Workload;
 use crate::state::group::Group;
 
 /// See [`Database::contents`].
@@ -40,6 +44,27 @@ impl Database {
         let mut keys = std::mem::take(&mut self.tx.state().sampled_keys);
         keys.dedup();
         keys
+    }
+
+    /// Where in the slots the work of recent jobs lies.
+    pub fn workload(&self) -> RefMut<'_, Workload> {
+        RefMut::map(self.tx.state(), |state| &mut state.workload)
+    }
+
+    /// A guarantee that clients have used, and that the group's first split would weaken.
+    pub fn guarantee_in_use(&self) -> Option<Guarantee> {
+        let state = self.tx.state();
+        let is_used = |guarantee: &Guarantee| state.root.guarantees & *guarantee as u8 != 0;
+        Guarantee::ALL
+            .into_iter()
+            .find(is_used)
+            .filter(|_| state.scope.has_all_slots())
+    }
+
+    /// True if this or an earlier leader has found that the group's first split would slow too much of its work.
+    pub fn has_crossing_work(&self) -> bool {
+        let state = self.tx.state();
+        state.root.has_crossing_work && state.scope.has_all_slots()
     }
 
     /// What the group holds, if that is counted.
@@ -131,12 +156,6 @@ impl Database {
     /// first be reconciled with the bucket's other groups.
     pub fn awaits_reconciling(&self) -> bool {
         self.tx.state().is_unaligned()
-    }
-
-    /// How much of [`Database::group_bytes`] is records that the group has given to new groups in splits, and retains
-    /// until those are fully replicated.
-    pub fn retained_bytes(&self) -> u64 {
-        self.tx.state().retained_bytes()
     }
 
     /// Reports whether every replica has the log entry with which the group got its slots, and all records before it.

@@ -10,7 +10,9 @@ use crate::expiry::{orphans, sweep};
 use crate::feed::trimming;
 use crate::model::error::{Error, Result};
 use crate::model::step::Ending;
+use crate::mutants::{Mutant, active};
 use crate::participant::{checkpoints, orphaned_ranges};
+use crate::strays;
 use crate::tx::sweep_tasks::{SweepTask, run_tasks};
 use crate::tx::{Tx, size};
 
@@ -33,6 +35,7 @@ impl Sweep {
                 SweepTask::new("expiry of keys", async |tx| sweep::expire_keys(tx).await),
                 SweepTask::new("cleanup of deleted keys", async |tx| orphans::clean_up(tx).await),
                 SweepTask::new("cleanup of flushed keys", async |tx| orphans::empty_flushed(tx).await),
+                SweepTask::new("moving of renamed keys", async |tx| strays::move_next(tx).await),
                 SweepTask::new("expiry of stored answers", async |tx| sweep::forget_answers(tx).await),
                 SweepTask::new("eviction", async |tx| eviction::make_room_in_background(tx).await),
             ],
@@ -55,6 +58,7 @@ impl Sweep {
         tx.state().sweep_failures.on_success();
         let now_ms = tx.context().time_ms;
         tx.state().backlog.now_ms = now_ms;
+        judge_workload(&tx);
         tx.state().check_locks();
         let mut is_more = false;
         if !tx.state().root.restored.is_loading() && !tx.state().awaits_slots() && !tx.state().has_lost_split() {
@@ -70,6 +74,16 @@ impl Sweep {
         tx.state().sweep_failures.running_task = None;
         is_more |= tx.state().sweep_failures.on_step_end(now_ms);
         Ok(Some(Ending::Swept { is_more }))
+    }
+}
+
+fn judge_workload(tx: &Tx) {
+    let state = &mut *tx.state();
+    state.workload.forget_old(state.context.time_ms);
+    let is_stored = state.context.keeps_guarantees() && state.scope.has_all_slots() && !state.context.is_full;
+    if is_stored && let Some(crosses) = state.workload.take_verdict() {
+        state.root.has_crossing_work = crosses && !active(Mutant::CrossingForgotten);
+        state.settle();
     }
 }
 

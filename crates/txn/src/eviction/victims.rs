@@ -6,6 +6,7 @@
 //!
 //! If few keys have a ttl, such a sample leaves a volatile policy no choice, so it also samples the expiry index. There
 //! similar keys lie together, and a sample may have only busy ones. So a *pool* keeps the best victims of all samples.
+//! It also serves where keys have tags, since in a bucket with slots the heads of one tag lie together.
 
 use bytes::Bytes;
 
@@ -13,7 +14,7 @@ use crate::model::head::Head;
 use crate::model::limits::PAGE_RECORDS_MAX;
 use crate::model::names::{self, ExpiryEntry, Name, NameRange, mixed};
 use crate::model::size_limit::Eviction;
-use crate::model::slots::SLOTS;
+use crate::model::slots::{SLOTS, tag_in};
 use crate::state::background::key_uses::Rank;
 use crate::state::background::sweep::ExpiryCursor;
 use crate::tx::Tx;
@@ -30,6 +31,8 @@ const ENTRIES_PER_HEAD: u64 = 16;
 const POOL_KEYS_MAX: usize = 512;
 /// The heads that a sample reads to fill an empty pool.
 const FIRST_SAMPLE_HEADS: u64 = 256;
+/// How many such samples an eviction may read to pass the busy keys of one tag.
+const FURTHER_SAMPLES_MAX: usize = 4;
 
 /// The keys to evict next, the best victim first.
 #[derive(Default)]
@@ -59,7 +62,8 @@ pub(super) async fn victims(tx: &Tx, eviction: Eviction, bytes: u64) -> Victims 
         Eviction::AllKeysLfu | Eviction::VolatileLfu => Order::Frequency,
         Eviction::AllKeysRandom | Eviction::VolatileRandom => Order::Random { seed: tx.random() },
     };
-    let mut victims = sample_heads(tx, (count * SAMPLES_PER_KEY).max(SAMPLE_KEYS_MIN)).await;
+    let heads = (count * SAMPLES_PER_KEY).max(SAMPLE_KEYS_MIN);
+    let mut victims = sample_heads(tx, heads).await;
     let sampled = victims.keys.len();
     if eviction.is_volatile() {
         victims.keys.retain(|(_, head)| head.expiry.is_some());
@@ -69,7 +73,11 @@ pub(super) async fn victims(tx: &Tx, eviction: Eviction, bytes: u64) -> Victims 
     if leaves_little_choice {
         wanted = count as usize;
         sample_expiries(tx, order, count * SAMPLES_PER_KEY).await;
-        victims.keys.extend(best_of_pool(tx, order, wanted).await);
+        victims.keys.extend(best_of_pool(tx, order, eviction, wanted).await);
+    } else if tx.state().uses.has_tags && !matches!(order, Order::Random { .. }) {
+        wanted = wanted.min(count as usize);
+        fill_pool(tx, order, &victims, heads).await;
+        victims.keys.extend(best_of_pool(tx, order, eviction, wanted).await);
     }
     if victims.keys.is_empty() && eviction.is_volatile() {
         return first_to_expire(tx, count).await;
@@ -154,6 +162,7 @@ async fn sample_heads(tx: &Tx, count: u64) -> Victims {
         } else if let Some((_, key)) = names::split_head(&name)
             && let Ok(Some(head)) = tx.meet(&key, &record)
         {
+            tx.state().note_tag_in(&key);
             sample.keys.push((key, head));
         }
     }
@@ -201,6 +210,24 @@ async fn sample_expiries(tx: &Tx, order: Order, heads: u64) {
     }
 }
 
+/// Adds a sample of heads to the pool, and further ones while they have only keys of one tag that are in use.
+async fn fill_pool(tx: &Tx, order: Order, first: &Victims, heads: u64) {
+    let add = |sample: &Victims| {
+        (sample.keys.iter()).for_each(|(key, head)| add_to_pool(tx, order.rank(tx, key, head.last_write()), key));
+        let state = tx.state();
+        let tag = sample.keys.first().and_then(|(key, _)| tag_in(key));
+        let is_busy = |key: &[u8]| tag_in(key) == tag && state.uses.of(state.root.hash(key)).is_some();
+        tag.is_some() && sample.keys.iter().all(|(key, _)| is_busy(key))
+    };
+    let was_empty = tx.state().uses.pool.is_empty();
+    let mut needs_more = add(first) || was_empty;
+    for _ in 0..FURTHER_SAMPLES_MAX {
+        if needs_more {
+            needs_more = add(&sample_heads(tx, heads.max(FIRST_SAMPLE_HEADS)).await);
+        }
+    }
+}
+
 fn add_to_pool(tx: &Tx, rank: Rank, key: &[u8]) {
     let pool = &mut tx.state().uses.pool;
     pool.insert((rank, Bytes::copy_from_slice(key)));
@@ -210,7 +237,7 @@ fn add_to_pool(tx: &Tx, rank: Rank, key: &[u8]) {
 }
 
 /// Up to `count` keys of the pool that rank lowest now. They stay in it, since the caller may not evict them all.
-async fn best_of_pool(tx: &Tx, order: Order, count: usize) -> Vec<(Bytes, Head)> {
+async fn best_of_pool(tx: &Tx, order: Order, eviction: Eviction, count: usize) -> Vec<(Bytes, Head)> {
     let mut best = Vec::<(Bytes, Head)>::new();
     while best.len() < count {
         let Some((rank, key)) = tx.state().uses.pool.pop_first() else {
@@ -220,7 +247,8 @@ async fn best_of_pool(tx: &Tx, order: Order, count: usize) -> Vec<(Bytes, Head)>
         if !tx.may_clean(&name) || best.iter().any(|(known, _)| *known == key) {
             continue;
         }
-        let Ok(Some(head @ Head { expiry: Some(_), .. })) = tx.head(&key).await else {
+        let head = tx.head(&key).await.ok().flatten();
+        let Some(head) = head.filter(|head| head.expiry.is_some() || !eviction.is_volatile()) else {
             continue;
         };
         let current = order.rank(tx, &key, head.last_write());

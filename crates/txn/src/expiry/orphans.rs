@@ -42,7 +42,7 @@ pub(crate) fn update_backlog(tx: &Tx) {
 /// True if records of deleted keys or of trims may be left, other than those of skipped cleanup tasks.
 pub(crate) fn has_cleanups(tx: &Tx) -> bool {
     let state = tx.state();
-    if state.root.is_split {
+    if state.root.has_slots() {
         state.sweep.cleanups_from.is_some()
     } else {
         state.sweep.next_cleanup(state.root.cleanups_swept) < state.root.cleanups
@@ -82,7 +82,7 @@ async fn run_cleanups(tx: &Tx, trims_work: usize) -> bool {
         records: PAGE_RECORDS_MAX,
         work_max: tx.work_done() + trims_work,
     };
-    if tx.is_split() {
+    if tx.has_slots() {
         let mut from = tx.state().sweep.cleanups_from.clone();
         let is_more = run_slotted_cleanups(tx, &mut from, &mut budget).await;
         tx.settle();
@@ -96,7 +96,7 @@ async fn run_cleanups(tx: &Tx, trims_work: usize) -> bool {
     }
 }
 
-/// Runs the next cleanup tasks of an unsplit bucket, in the order of their numbers. Returns the next number.
+/// Runs the next cleanup tasks of a bucket without slots, in the order of their numbers. Returns the next number.
 async fn run_numbered_cleanups(tx: &Tx, budget: &mut Budget) -> u64 {
     let root = tx.state().root;
     let mut number = tx.state().sweep.next_cleanup(root.cleanups_swept);
@@ -147,8 +147,8 @@ async fn run_numbered_cleanup(tx: &Tx, number: u64, budget: &mut Budget) -> bool
     false
 }
 
-/// Runs the next cleanup tasks of a split bucket; true if more is due. These cleanup tasks move with their slots, so
-/// they have no numbers, and are found by a scan.
+/// Runs the next cleanup tasks of a bucket with slots; true if more is due. These cleanup tasks move with their slots,
+/// so they have no numbers, and are found by a scan.
 async fn run_slotted_cleanups(tx: &Tx, from: &mut Option<Name>, budget: &mut Budget) -> bool {
     let Some(start) = from else { return false };
     let cleanups = tx
@@ -156,7 +156,7 @@ async fn run_slotted_cleanups(tx: &Tx, from: &mut Option<Name>, budget: &mut Bud
         .await;
     for (name, record) in cleanups.records {
         *from = Some(name.clone());
-        if tx.has_left(&name) {
+        if tx.has_left(&name) || tx.state().strays.is_copying_under(&name) {
             continue;
         } else if budget.records == 0 || !tx.may_clean(&name) {
             return budget.records == 0;
@@ -252,10 +252,10 @@ fn delete_orphans(tx: &Tx, records: Vec<(Name, Bytes)>) {
     backlog.flushed_keys = backlog.flushed_keys.saturating_sub(heads as u64);
 }
 
-/// Deletes a page of the group's oldest flushed generation, for which a split bucket has no cleanup task.
+/// Deletes a page of the group's oldest flushed generation, for which a bucket with slots has no cleanup task.
 pub(crate) async fn empty_flushed(tx: &Tx) -> SweepResult {
     let root = tx.state().root;
-    if !tx.is_split() || root.flushes_swept >= root.flushes {
+    if !root.has_slots() || root.flushes_swept >= root.flushes {
         return Ok(SweepProgress::Done);
     }
     let from = tx.state().sweep.flushed_from.clone();

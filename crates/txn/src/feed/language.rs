@@ -14,7 +14,8 @@ use crate::model::feed::window::{Consumer, WatchWindow};
 use crate::model::job::{FEED_LANGUAGE, Job, LanguageId};
 use crate::model::limits::PAGE_RECORDS_MAX;
 use crate::model::names::{self, Name};
-use crate::model::page::Page;
+use crate::model::page::{Page, Write};
+use crate::model::redirect::{Need, Obstacle};
 use crate::model::root::{Restored, Root};
 use crate::mutants::{Mutant, active};
 use crate::state::leader::State;
@@ -34,10 +35,13 @@ impl Language for FeedLanguage {
     }
 
     async fn run(self: Rc<Self>, tx: Rc<Tx>, job: &Job) -> Result<()> {
+        if tx.is_split() {
+            // The caller's node has yet to hear that the bucket is split. It retries until it has, and asks each group.
+            tx.state().record_obstacle(Some(Obstacle::Needs(Need::Slot(0))));
+            return Err(Error::OutOfReach);
+        }
         let mut reply = vec![0];
         let done = match Call::of(job).ok_or(Error::Malformed)? {
-            // The caller's node has yet to hear that the bucket is split. Once it has, it retries and asks each group.
-            _ if tx.is_split() => Err(Refusal::Unreadable),
             Call::Mark { kept_ms } => mark(&tx, Consumer::Backup, kept_ms, &mut reply).await,
             Call::Watch { kept_ms } => mark(&tx, Consumer::Watcher, kept_ms, &mut reply).await,
             Call::Read(from) => read(&tx, Consumer::Backup, from, &mut reply).await,
@@ -163,18 +167,28 @@ fn load(tx: &Tx, stage: u64, writes: &Bytes) -> std::result::Result<(), Refusal>
         state.root.restored.stage = stage;
         state.root.bytes = None;
         state.count = None;
-        writes
-            .into_iter()
-            .for_each(|(name, value)| state.write_set.write(name, value));
+        write_loaded(state, writes);
     }
     Ok(())
+}
+
+/// Writes the records of a backup. A head's name has a salted hash, and each bucket with slots has a salt of its own.
+pub(crate) fn write_loaded(state: &mut State, writes: Vec<Write>) {
+    for (mut name, record) in writes {
+        if state.root.has_slots() && names::is_head(&name) && !active(Mutant::RestoreKeepsSalt) {
+            let generation = names::generation_of(&name);
+            let key = &name[8..];
+            name = Bytes::copy_from_slice(&names::head(generation, state.root.hash(key), key));
+        }
+        state.write_set.write(name, record);
+    }
 }
 
 fn finish(state: &mut State, stage: u64, mark: &BackupPoint, revision: u64) -> std::result::Result<(), Refusal> {
     let root = Root::decode(&mark.root).ok_or(Refusal::Malformed)?;
     if state.root.restored.stage == Restored::FINISHED {
         return Ok(());
-    } else if !is_due(&state.root, stage)? {
+    } else if !is_due(&state.root, stage)? || root.has_slot_names != state.root.has_slot_names {
         return Err(Refusal::Malformed);
     }
     let revision = root.revision.max(revision).saturating_add(RESTORE_STEP);
@@ -190,6 +204,11 @@ fn finish(state: &mut State, stage: u64, mark: &BackupPoint, revision: u64) -> s
         time_shift_ms: time_ms.wrapping_sub(state.context.time_ms),
     };
     state.begin_anew(Root {
+        salt: if root.has_slot_names {
+            state.root.salt
+        } else {
+            root.salt
+        },
         revision: revision + state.context.revision_min,
         bytes: None,
         feed: state.root.feed,

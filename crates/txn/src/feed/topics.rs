@@ -10,6 +10,7 @@ use crate::model::feed::records::{PAGE_BYTES, Position, Record, Records, TOPIC_K
 use crate::model::feed::window::Consumer;
 use crate::model::limits::PAGE_RECORDS_MAX;
 use crate::model::names::{self, Name};
+use crate::model::root::Guarantee;
 use crate::mutants::{Mutant, active};
 use crate::tx::Tx;
 
@@ -44,6 +45,9 @@ impl Tx {
     pub(crate) async fn keep_feed(&self, consumer: Consumer, kept_ms: u64, revision: u64) -> Result<()> {
         if kept_ms == 0 {
             return Ok(());
+        }
+        if consumer == Consumer::Watcher {
+            self.rely_on(Guarantee::Watch);
         }
         let is_on = self.state().root.feed.is_on();
         // The topic's record may have been lost.

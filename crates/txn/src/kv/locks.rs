@@ -5,6 +5,7 @@ use bytes::Bytes;
 use crate::kv::new_string;
 use crate::model::error::Result;
 use crate::model::head::{Head, Kind};
+use crate::model::root::Guarantee;
 use crate::mutants::{Mutant, active};
 use crate::tx::Tx;
 
@@ -12,6 +13,7 @@ use crate::tx::Tx;
 ///
 /// An owner who asks again gets a new token. With the old one, its own late unlock could free the lock under it.
 pub async fn lock(tx: &Tx, name: &[u8], owner: &Bytes, ttl_ms: u64) -> Result<Option<u64>> {
+    tx.rely_on(Guarantee::Tokens);
     let old = tx.head_of(name, Kind::String).await?;
     let expiry = tx.expiry_in(ttl_ms);
     match &old {

@@ -51,8 +51,11 @@ pub struct JobContext {
     pub background_records_max: Option<u32>,
     /// `None` in an unsplit bucket.
     pub split: Option<Split>,
-    /// The bucket may have been split without this node having heard of it. The group's own records tell.
+    /// The bucket begins unsplit, and may have been split without this node having heard of it. The group's own records
+    /// tell.
     pub may_split: bool,
+    /// It is the bucket of DynamoDB's tables, which has neither keys nor watchers.
+    pub has_tables: bool,
     pub asker: Asker,
 }
 
@@ -79,6 +82,13 @@ pub enum Blocking {
 }
 
 impl JobContext {
+    /// True in a bucket of keys whose operator has not asked for groups. It keeps the guarantees of one group where it
+    /// can.
+    #[inline]
+    pub(crate) fn keeps_guarantees(&self) -> bool {
+        self.may_split && !self.has_tables
+    }
+
     /// True if the group can take no writes until it frees space, so that history has to go early.
     pub fn must_free_space(&self) -> bool {
         self.is_full && !self.majority_has_room

@@ -55,7 +55,7 @@ pub const SHARED_SPACES: &[u8] = b"MNOSTWZ";
 pub const STAMP: Name = Bytes::from_static(b"\xfe\xffZ\0\0\0\0\0");
 /// The [lasting] space whose names are a time and a key.
 pub const TIMED_KEYS: u8 = b'e';
-/// In a split bucket, the 14 bits of a place above these are the slot.
+/// In a bucket with slots, the 14 bits of a place above these are the slot.
 const BITS_BELOW_SLOT: u32 = 26;
 /// Places are below this.
 pub const PLACES: u64 = 1 << 40;
@@ -134,7 +134,7 @@ pub(crate) fn cleanup(number: u64) -> Name {
     joined(&front(0, b'N', mixed(number)), &[&number.to_be_bytes()])
 }
 
-/// The name of a cleanup task in a split bucket. It belongs to the slot of its id.
+/// The name of a cleanup task in a bucket with slots. It belongs to the slot of its id.
 pub(crate) fn cleanup_at(revision: u64, id: u64) -> Name {
     joined(&front(0, b'N', 0), &[&revision.to_be_bytes(), &id.to_be_bytes()])
 }
@@ -245,7 +245,7 @@ pub fn owner_of(name: &[u8]) -> Owner {
         [0, 0, b'L', ..] => Owner::Everywhere,
         [0, 0, b'A', ..] if name.get(16..23) == Some(b"request") => Owner::Slot(slot_of(&name[23..])),
         [0, 0, b'N', ..] if let Some(id) = name.get(16..).and_then(<[u8]>::first_chunk) => {
-            Owner::Slot((mixed(u64::from_be_bytes(*id)) >> 50) as u16)
+            Owner::Slot(slot_of_id(u64::from_be_bytes(*id)))
         }
         [0, 0, b'D', 0xff, 0xff, ..] => Owner::Everywhere,
         [0, 0, b'D' | b'E', ..] => Owner::Slot(slot_in(name)),
@@ -295,7 +295,7 @@ pub(crate) fn is_expiry(name: &[u8]) -> bool {
     generation_of(name) > 0 && name.get(2) == Some(&b'X')
 }
 
-/// The place of a head in a split bucket.
+/// The place of a head in a bucket with slots.
 #[inline]
 pub(crate) fn place_in(slot: u16, hash: u64) -> u64 {
     (u64::from(slot) << BITS_BELOW_SLOT) | (hash % (1 << BITS_BELOW_SLOT))
@@ -306,6 +306,11 @@ pub(crate) fn place_in(slot: u16, hash: u64) -> u64 {
 pub(crate) fn id_in(slot: u16, revision: u64) -> u64 {
     let revision = revision ^ mixed(revision >> 50);
     unmixed((u64::from(slot) << 50) | (revision.reverse_bits() >> 14))
+}
+
+/// The slot of the elements under an id.
+pub(crate) fn slot_of_id(id: u64) -> u16 {
+    (mixed(id) >> 50) as u16
 }
 
 /// The lowest name that begins with `prefix`.

@@ -10,7 +10,11 @@ use crate::model::feed::window::WatchWindow;
 use crate::model::names;
 use crate::model::slots::{SLOTS, slot_of};
 
-const VERSION: u8 = 6;
+const VERSION: u8 = 7;
+/// The flags of version 7. The bits below these are the guarantees.
+const HAS_SLOT_NAMES: u64 = 1 << 3;
+const HAS_STRAYS: u64 = 1 << 4;
+const HAS_CROSSING_WORK: u64 = 1 << 5;
 /// Each flush begins a new *generation*, a prefix of the keys' records. This many are used in rotation. The expiry
 /// sweep empties one before it is used again.
 pub(crate) const GENERATIONS: u64 = 0xfe00;
@@ -23,7 +27,7 @@ pub(crate) struct Root {
     pub revision: u64,
     /// How many keys the current generation has.
     pub keys: u64,
-    /// The last id that was given out. A collection's elements are stored under such an id.
+    /// The last id that a bucket without slots has given out. A collection's elements are stored under such an id.
     pub id: u64,
     pub flushes: u64,
     pub flushes_swept: u64,
@@ -33,18 +37,43 @@ pub(crate) struct Root {
     pub cleanups_swept: u64,
     /// No key expires before this time of the group. It is stored only if it is not 0, or something follows.
     pub expiry_held_until_ms: u64,
-    /// The size of a bucket that has a limit, once it is counted.
+    /// The size of a bucket that has a limit or slots, once it is counted.
     pub bytes: Option<u64>,
     /// In version 2, `feed` and `restored` are stored before the two fields above.
     pub feed: Feed,
     pub restored: Restored,
-    /// In a split bucket: added to the group's time, modulo 2^64, it gives the [steady date](crate::SteadyDate). It is
+    /// In a bucket with slots: added to the group's time, modulo 2^64, it gives the [steady date](crate::SteadyDate). It is
     /// stored in version 4, after the date of the feed.
     pub calendar_shift_ms: Option<u64>,
     /// It is stored in version 5, followed by a flag that says whether `calendar_shift_ms` is there.
     pub outages: Outages,
-    /// Heads are ordered by their slots. This field is not stored.
+    /// The names have slots, whether or not the bucket is split. Only a bucket's first group has this. It and the next
+    /// three fields are stored in version 7, as flags after the feed's window.
+    pub has_slot_names: bool,
+    /// Some key may be a [stray](crate::strays).
+    pub has_strays: bool,
+    /// Too much of the work would span two groups. It is stored, so that no quiet hour or new leader forgets that.
+    pub has_crossing_work: bool,
+    /// A bit for each [`Guarantee`] that clients have used.
+    pub guarantees: u8,
+    /// The job runs in a group or a transaction. This field is not stored.
     pub is_split: bool,
+}
+
+/// What a bucket of one group guarantees, and a split would weaken. Once clients have used one, the bucket splits only
+/// on request. The numbers are stored.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Guarantee {
+    /// The fencing tokens of all locks have one order.
+    Tokens = 1,
+    /// A watch shows all writes in their order.
+    Watch = 2,
+    /// A collection of any size is renamed at once.
+    Rename = 4,
+}
+
+impl Guarantee {
+    pub(crate) const ALL: [Self; 3] = [Self::Tokens, Self::Watch, Self::Rename];
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -129,10 +158,16 @@ impl Root {
         (self.flushes % GENERATIONS) as u16 + 1
     }
 
+    /// True if the names of all records of a key begin with its slot.
+    #[inline]
+    pub(crate) fn has_slots(&self) -> bool {
+        self.has_slot_names || self.is_split
+    }
+
     #[inline]
     pub(crate) fn hash(&self, key: &[u8]) -> u64 {
         let hash = XxHash3_64::oneshot_with_seed(self.salt, key);
-        if self.is_split {
+        if self.has_slots() {
             names::place_in(slot_of(key), hash)
         } else {
             hash
@@ -160,7 +195,12 @@ impl Root {
     pub(crate) fn encode_into(&self, out: &mut Vec<u8>) {
         let feed = self.feed;
         let restored = self.restored;
+        let flags = u64::from(self.guarantees)
+            + HAS_SLOT_NAMES * u64::from(self.has_slot_names)
+            + HAS_STRAYS * u64::from(self.has_strays)
+            + HAS_CROSSING_WORK * u64::from(self.has_crossing_work);
         let version = match self.calendar_shift_ms {
+            _ if flags != 0 => 7,
             _ if feed.window.exists() => 6,
             _ if self.outages != Outages::default() => 5,
             Some(_) => 4,
@@ -185,6 +225,9 @@ impl Root {
         if version > 5 {
             let window = feed.window;
             put(&[window.floor, window.kept_ms, window.until_ms, window.backups_until_ms]);
+        }
+        if version > 6 {
+            put(&[flags]);
         }
         if self.expiry_held_until_ms > 0 || self.bytes.is_some() {
             put(&[self.expiry_held_until_ms]);
@@ -238,6 +281,13 @@ impl Root {
                 until_ms: reader.number()?,
                 backups_until_ms: reader.number()?,
             };
+        }
+        if version > 6 {
+            let flags = reader.number().filter(|flags| *flags < 2 * HAS_CROSSING_WORK)?;
+            root.guarantees = (flags % HAS_SLOT_NAMES) as u8;
+            root.has_slot_names = flags & HAS_SLOT_NAMES != 0;
+            root.has_strays = flags & HAS_STRAYS != 0;
+            root.has_crossing_work = flags & HAS_CROSSING_WORK != 0;
         }
         if !reader.is_empty() {
             root.expiry_held_until_ms = reader.number()?;
@@ -300,6 +350,22 @@ mod tests {
         let front = [6, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0];
         assert_eq!(root.encode(), [&front[..], &[1, 7, 2, 3, 4, 5, 0, 9]].concat());
         assert_eq!(Root::decode(&root.encode()), Some(root));
+    }
+
+    #[test]
+    fn a_root_with_slot_names_has_these_bytes_for_ever() {
+        let root = Root {
+            salt: 1,
+            bytes: Some(9),
+            has_slot_names: true,
+            has_strays: true,
+            guarantees: Guarantee::Rename as u8,
+            ..Root::default()
+        };
+        let with_flags = |flags| Bytes::from([&[7, 1][..], &[0; 21], &[flags, 0, 9]].concat());
+        assert_eq!(root.encode(), with_flags(28));
+        assert_eq!(Root::decode(&with_flags(28)), Some(root));
+        assert_eq!(Root::decode(&with_flags(64)), None);
     }
 
     /// The time wrapped around to 2^64 here, at which every key with a ttl had expired.

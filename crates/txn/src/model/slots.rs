@@ -1,5 +1,6 @@
 //! Hash slots: the units in which the groups of a split bucket share out its keys, and in which transactions lock them.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Range;
 use std::sync::LazyLock;
@@ -10,16 +11,60 @@ pub const SLOTS: u16 = 1 << 14;
 
 /// The slot of a key, as the Redis Cluster specification defines it: CRC-16/XMODEM of the key, or of what is between
 /// its first braces.
+#[inline]
 pub fn slot_of(key: &[u8]) -> u16 {
-    let after_brace = key.splitn(2, |byte| *byte == b'{').nth(1);
-    let tag = after_brace.and_then(|rest| Some(&rest[..rest.iter().position(|byte| *byte == b'}')?]));
-    let mut sum = 0_u16;
-    for &byte in tag.filter(|tag| !tag.is_empty()).unwrap_or(key) {
-        let mixed = (sum >> 8) ^ u16::from(byte);
-        let mixed = mixed ^ (mixed >> 4);
-        sum = (sum << 8) ^ (mixed << 12) ^ (mixed << 5) ^ mixed;
+    let (sum, has_brace) = crc(key);
+    if has_brace && let Some(tag) = tag_in(key) {
+        return crc(tag).0 % SLOTS;
     }
     sum % SLOTS
+}
+
+/// What is between a key's first braces, unless that is empty.
+#[cold]
+pub(crate) fn tag_in(key: &[u8]) -> Option<&[u8]> {
+    let rest = key.splitn(2, |byte| *byte == b'{').nth(1)?;
+    Some(&rest[..rest.iter().position(|byte| *byte == b'}')?]).filter(|tag| !tag.is_empty())
+}
+
+/// `CRC_TABLES[n][byte]` is the CRC of that byte followed by `n` zeros.
+static CRC_TABLES: [[u16; 256]; 8] = {
+    let mut tables = [[0; 256]; 8];
+    let mut byte = 0;
+    while byte < 256 {
+        let mut sum = (byte as u16) << 8;
+        let mut bit = 0;
+        while bit < 64 {
+            sum = (sum << 1) ^ ((sum >> 15) * 0x1021);
+            tables[bit / 8][byte] = sum;
+            bit += 1;
+        }
+        byte += 1;
+    }
+    tables
+};
+
+/// The CRC, eight bytes at a time, and whether there is an opening brace. Every command computes this several times.
+#[inline]
+fn crc(bytes: &[u8]) -> (u16, bool) {
+    const ONES: u64 = u64::MAX / 255;
+    let (words, rest) = bytes.as_chunks::<8>();
+    let mut sum = 0_u16;
+    let mut braces = 0;
+    for word in words {
+        let others = u64::from_ne_bytes(*word) ^ (ONES * u64::from(b'{'));
+        braces |= others.wrapping_sub(ONES) & !others & (ONES << 7);
+        let [high, low] = sum.to_be_bytes();
+        let mut word = *word;
+        word[0] ^= high;
+        word[1] ^= low;
+        sum = (0..8).fold(0, |sum, at| sum ^ CRC_TABLES[7 - at][usize::from(word[at])]);
+    }
+    for &byte in rest {
+        braces |= u64::from(byte == b'{');
+        sum = (sum << 8) ^ CRC_TABLES[0][usize::from((sum >> 8) as u8 ^ byte)];
+    }
+    (sum, braces != 0)
 }
 
 /// A hash tag, with its braces, that puts a key into this slot.
@@ -36,6 +81,20 @@ pub fn tag_of(slot: u16) -> [u8; 4] {
         tags
     });
     TAGS[usize::from(slot)]
+}
+
+/// The slot that divides these amounts most evenly: it is the first of the upper side. `None` if even then one side
+/// would have less than one part in `share_min`.
+pub(crate) fn halving_slot(amounts: &BTreeMap<u16, u64>, share_min: u64) -> Option<u16> {
+    let total = amounts.values().sum::<u64>();
+    let mut below = 0;
+    let smaller_side = |(&slot, &amount): (&u16, &u64)| {
+        let side = below.min(total - below);
+        below += amount;
+        (side, slot)
+    };
+    let (side, slot) = amounts.iter().map(smaller_side).max()?;
+    (side > 0 && side >= total / share_min).then_some(slot)
 }
 
 /// The slots from `first` up to `end`.
@@ -184,6 +243,14 @@ mod tests {
     }
 
     proptest! {
+        #[test]
+        fn the_slot_is_the_crc_of_the_tag_bit_by_bit(key in "[a{}\u{fb}]{0,20}") {
+            let step = |sum: u16, _| (sum << 1) ^ ((sum >> 15) * 0x1021);
+            let hashed = tag_in(key.as_bytes()).unwrap_or(key.as_bytes());
+            let sum = hashed.iter().fold(0, |sum, byte| (0..8).fold(sum ^ (u16::from(*byte) << 8), step));
+            prop_assert_eq!(slot_of(key.as_bytes()), sum % SLOTS);
+        }
+
         #[test]
         fn sets_behave_as_sets(a in btree_set(0_u16..40, 1..20), b in btree_set(0_u16..40, 1..20), first in 0_u16..40) {
             let [ranges, others] = [&a, &b].map(|set| SlotSet::from_iter(set.iter().chain(set).copied()));

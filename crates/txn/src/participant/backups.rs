@@ -4,8 +4,6 @@
 //! it. No further change will then get that revision or a lower one. Feed records stay in the group that wrote them,
 //! even when a split moves their slots.
 
-use bytes::Bytes;
-
 use crate::feed::language::{self, RESTORE_STEP, is_due};
 use crate::model::error::Result;
 use crate::model::feed::calls::{CopiedPage, Refusal};
@@ -22,6 +20,7 @@ use crate::participant::checkpoints;
 use crate::protocol::requests::Reply;
 use crate::state::group::Rebuild;
 use crate::state::leader::State;
+use crate::strays::stray_id;
 use crate::tx::Tx;
 
 /// A restore passes through rising *stages*. This is the stage of a group that has loaded all records, and is
@@ -117,15 +116,7 @@ pub(crate) fn load(state: &mut State, stage: u64, writes: Vec<Write>) -> Reply {
             state.count = None;
         }
     }
-    for (mut name, record) in writes {
-        if names::is_head(&name) && !active(Mutant::RestoreKeepsSalt) {
-            // The name of a head has a salted hash, and the original bucket had another salt.
-            let generation = names::generation_of(&name);
-            let key = &name[8..];
-            name = Bytes::copy_from_slice(&names::head(generation, state.root.hash(key), key));
-        }
-        state.write_set.write(name, record);
-    }
+    language::write_loaded(state, writes);
     Reply::Done
 }
 
@@ -153,6 +144,7 @@ pub(crate) async fn finish(tx: &Tx, stage: u64, flushes: u64, revision: u64) -> 
             state.write_set.write(name, None);
         } else if names::is_head(&name) {
             keys += 1;
+            state.root.has_strays |= stray_id(&name, &record).is_some();
             let record = retimed(&name, record, |expiry| {
                 time_ms.saturating_add(expiry.wall_ms).saturating_sub(wall_ms)
             });
@@ -179,6 +171,5 @@ pub(crate) async fn finish(tx: &Tx, stage: u64, flushes: u64, revision: u64) -> 
         ..state.root
     };
     state.begin_anew(root);
-    state.sweep.on_cleanup(&names::start_of(names::CLEANUPS));
     Reply::Done
 }

@@ -218,7 +218,7 @@ pub(crate) fn wants_checkpoint(tx: &Tx) -> bool {
     let context = tx.context();
     let memo = tx.memo::<CheckpointState>();
     let is_uncovered = memo.changed(tx.last_revision()) > memo.covered.get();
-    is_uncovered && context.time_ms >= memo.asks_at_ms.get() && !context.may_split
+    is_uncovered && context.time_ms >= memo.asks_at_ms.get() && !context.has_tables
 }
 
 /// The sweep's task: has the node start a checkpoint if one is wanted. It fails while the group has to ask again.

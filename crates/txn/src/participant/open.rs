@@ -29,9 +29,7 @@ pub(crate) async fn open(tx: &Tx) -> Result<()> {
     if !tx.context().is_unlogged {
         group.prepared_txns = PreparedTransactions::read(tx, &mut group.locks).await?;
     }
-    let state = &mut *tx.state();
-    state.scope = Scope::Group(Box::new(group));
-    state.sweep.on_cleanup(&names::start_of(names::CLEANUPS));
+    tx.state().scope = Scope::Group(Box::new(group));
     Ok(())
 }
 

@@ -136,10 +136,18 @@ pub(crate) fn begin(state: &mut State, first: u16) -> Reply {
             .filter(|last| last.inheritance.slots.first == first)
             .map_or(Reply::Lost, |handover| handed(state, handover));
     }
-    // While the bucket of the DynamoDB tables was unsplit, it wrote its schemas without a *stamp*: the revision of the
-    // last change of the records that all groups share. Reconciling after a rescue needs one.
-    if state.context.may_split && own == SlotRange::ALL && !state.is_unaligned() {
+    state.strays.are_unwanted = true;
+    if state.root.has_strays && !state.has_lost_split() && !active(Mutant::SplitLeavesStrays) {
+        return Reply::Busy;
+    }
+    // While the bucket was unsplit, it wrote its schemas or libraries without a *stamp*: the revision of the last change
+    // of the records that all groups share. Reconciling after a rescue needs one.
+    if (state.context.may_split || state.root.has_slot_names) && own == SlotRange::ALL && !state.is_unaligned() {
         state.stamp();
+    }
+    // The child would otherwise have to agree on the date before its fields expire.
+    if state.root.has_slot_names {
+        state.start_steady_calendar();
     }
     state.root.revision += 1;
     let attempt = state.root.revision;

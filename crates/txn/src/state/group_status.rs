@@ -15,11 +15,13 @@ use crate::state::scope::Scope;
 
 impl State {
     /// Starts the steady calendar (a date that is set from the wall clock once, then follows the group's time), unless
-    /// it has been started or the date is disputed.
+    /// it has been started. In a group of an earlier release, whose oldest ttls may be dates, a disputed date puts that
+    /// off.
     pub(crate) fn start_steady_calendar(&mut self) {
         let context = self.context;
-        let serves = self.scope.group().is_some() && !self.awaits_slots();
-        if serves && !context.is_wall_clock_skewed {
+        let has_calendar = self.root.has_slots() && !(active(Mutant::CalendarStartsAtSplit) && !self.root.is_split);
+        let serves = has_calendar && self.scope.held_locks().is_none() && !self.awaits_slots();
+        if serves && (self.root.has_slot_names || !context.is_wall_clock_skewed) {
             (self.root.calendar_shift_ms).get_or_insert(context.wall_ms.wrapping_sub(context.time_ms));
         }
     }

@@ -110,6 +110,7 @@ impl State {
         self.backlog.flushed_keys += self.root.keys;
         self.root.flushes = flushes;
         self.root.keys = 0;
+        self.root.has_strays = false;
         self.root.bytes = self.counts_bytes().then_some(0);
     }
 
@@ -117,7 +118,7 @@ impl State {
     /// whole generation.
     pub(crate) fn discard(&mut self, id: Option<u64>) {
         let cleanup = CleanupTask::new(self.root.generation(), id);
-        if !self.root.is_split {
+        if !self.root.has_slots() {
             let name = names::cleanup(self.root.cleanups);
             self.trims.on_cleanup_of_key(&name);
             self.write_set.write(name, Some(cleanup.encode()));
@@ -126,18 +127,19 @@ impl State {
             let name = names::cleanup_at(self.root.revision, id);
             self.trims.on_cleanup_of_key(&name);
             self.on_slotted_cleanup(&name);
-            self.write_set.write(name, Some(cleanup.encode()));
+            // The id of a stray lies in another slot than its key.
+            self.write(name, Some(cleanup.encode()));
         }
     }
 
-    /// Tells the sweep of a split bucket of a new cleanup task.
+    /// Tells the sweep of a bucket with slots of a new cleanup task.
     pub(crate) fn on_slotted_cleanup(&mut self, name: &Name) {
         self.sweep.on_cleanup(name);
         self.backlog.cleanups += 1;
     }
 
     pub(crate) fn record_trim(&mut self, trim: Trim) -> Name {
-        let name = if self.root.is_split {
+        let name = if self.root.has_slots() {
             let name = names::trim_cleanup_at(self.root.revision, trim.id);
             self.on_slotted_cleanup(&name);
             name

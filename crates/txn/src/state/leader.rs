@@ -6,14 +6,17 @@ use std::rc::Rc;
 use bytes::Bytes;
 
 use crate::model::context::JobContext;
+use crate::model::names;
 use crate::model::root::Root;
 use crate::model::size_limit::Stored;
 use crate::state::background::backlog::SweepCounts;
 use crate::state::background::counts::{ExpiringKeys, SizeCount};
 use crate::state::background::failures::SweepFailures;
 use crate::state::background::key_uses::KeyUses;
+use crate::state::background::strays::Strays;
 use crate::state::background::sweep::{FeedTrimCursor, SweepCursors};
 use crate::state::background::trims::Trims;
+use crate::state::background::workload::Workload;
 use crate::state::changed_keys::ChangedKeys;
 use crate::state::deletions::Deletions;
 use crate::state::job::scratch::Scratch;
@@ -29,6 +32,8 @@ pub(crate) struct State {
     pub stored_root: Option<Root>,
     /// The revision above which a bucket begins that has no root yet.
     pub base_revision: u64,
+    /// `Some` if a bucket that has no root yet is to have slot names: the salt of its hash.
+    pub salt_of_slots: Option<u64>,
     /// The revisions at which keys were last deleted, for `WATCH`.
     pub deletions: Deletions,
     /// Where the sweep, the background job that deletes expired and unused records, stands.
@@ -43,11 +48,13 @@ pub(crate) struct State {
     /// The progress of the first count of the bucket's size, while that is under way.
     pub count: Option<SizeCount>,
     /// The approximate size of an unsplit bucket, as last given to `Tx::estimate_size`.
-    pub estimated_bytes: u64,
+    pub estimated_bytes: Option<u64>,
     /// The size that a language without heads has last reported.
     pub reported: Option<Stored>,
     /// The keys that sampled jobs have used, until the driver takes them.
     pub sampled_keys: Vec<Bytes>,
+    pub workload: Workload,
+    pub strays: Strays,
     /// What the leader remembers of the use of keys, to choose which to evict.
     pub uses: KeyUses,
     /// The keys that have changed recently, for clients that cache them.
@@ -108,6 +115,7 @@ impl State {
             ..Self::default()
         };
         self.deletions.any = root.revision;
+        self.sweep.on_cleanup(&names::start_of(names::CLEANUPS));
     }
 }
 

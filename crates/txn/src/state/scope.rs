@@ -1,7 +1,7 @@
 //! Where a job runs: in an unsplit bucket, at the leader of one group, or at a transaction's coordinator.
 
 use crate::model::redirect::{Need, Obstacle};
-use crate::model::slots::SLOTS;
+use crate::model::slots::{SLOTS, SlotRange};
 use crate::mutants::{Mutant, active};
 use crate::protocol::locks::LockMode;
 use crate::state::group::Group;
@@ -36,6 +36,15 @@ impl Scope {
     pub(crate) fn group_mut(&mut self) -> Option<&mut Group> {
         let Self::Group(group) = self else { return None };
         Some(group)
+    }
+
+    /// True at the leader of a bucket's only group.
+    pub(crate) fn has_all_slots(&self) -> bool {
+        match self {
+            Self::Unsplit => true,
+            Self::Group(group) => group.slots() == SlotRange::ALL,
+            Self::Transaction(_) => false,
+        }
     }
 
     pub(crate) fn obstacle_at(&self, slot: u16, mode: LockMode) -> Option<Obstacle> {

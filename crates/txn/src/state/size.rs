@@ -24,14 +24,14 @@ impl State {
 
     #[inline]
     pub(crate) fn counts_bytes(&self) -> bool {
-        self.has_size() || matches!(self.scope, Scope::Group(_))
+        self.root.has_slot_names || self.has_size() || matches!(self.scope, Scope::Group(_))
     }
 
     /// Remembers the length that a record had before the job.
     #[inline]
     pub(crate) fn remember_length(&mut self, name: &[u8], length: usize) {
         if self.counts_bytes() {
-            self.write_set.room.lengths.insert(self.scratch.copy(name), length);
+            self.write_set.room.lengths.insert(name, length, self.context.seed);
         }
     }
 
@@ -52,14 +52,14 @@ impl State {
         if self.write_set.writes.bytes() == 0 {
             return 0;
         }
-        let counted = self.counted();
         let weight = |name: &Name, length: Option<usize>| length.map_or(0, |length| (name.len() + length) as i64);
-        let writes = self.write_set.writes.iter().filter(|(name, _)| counted.contains(name));
-        writes
-            .filter(|(name, _)| names::has_weight(name, self.root.generation()) && is_among(name))
+        let generation = self.root.generation();
+        let is_counted = |name: &Name| self.root.is_split || names::generation_of(name) > 0;
+        (self.write_set.writes.iter())
+            .filter(|(name, _)| names::has_weight(name, generation) && is_counted(name) && is_among(name))
             .map(|(name, record)| {
                 weight(name, record.as_ref().map(Bytes::len))
-                    - weight(name, self.write_set.room.lengths.get(name).copied())
+                    - weight(name, self.write_set.room.lengths.get(name, self.context.seed))
             })
             .sum()
     }

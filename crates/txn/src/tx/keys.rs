@@ -8,8 +8,9 @@ use crate::model::events::KeyChange;
 use crate::model::head::{Expiry, Head, Kind};
 use crate::model::limits::{FRONT_BYTES, KEY_BYTES_MAX};
 use crate::model::names::{self, ELEMENT_PREFIX_BYTES, Name};
-use crate::model::root::GENERATIONS;
+use crate::model::root::{GENERATIONS, Guarantee};
 use crate::model::slots::slot_of;
+use crate::mutants::{Mutant, active};
 use crate::state::job::work::cost;
 use crate::state::job::write_set::Traces;
 use crate::tx::Tx;
@@ -18,7 +19,7 @@ impl Tx {
     /// The head of a key. A key that has expired is deleted first. For eviction, this is a use of the key.
     pub async fn head(&self, key: &[u8]) -> Result<Option<Head>> {
         self.work(1).await;
-        self.sample_key(key);
+        self.sample_head(key);
         let record = match self.find_head(key) {
             Some(record) => record,
             None => Box::pin(self.load_head(key)).await,
@@ -32,7 +33,7 @@ impl Tx {
     /// be cut.
     pub async fn head_front(&self, key: &[u8]) -> Result<Option<Head>> {
         self.work(1).await;
-        self.sample_key(key);
+        self.sample_head(key);
         let record = match self.find_head(key) {
             Some(record) => record,
             None if self.is_coordinated() => Box::pin(self.load_head(key)).await,
@@ -219,10 +220,10 @@ impl Tx {
         }
     }
 
-    /// A new id, without records, for this key and others that [share ids](Tx::shares_ids) with it.
+    /// A new id, without records, for this key.
     pub fn new_id(&self, key: &[u8]) -> u64 {
         let root = &mut self.state().root;
-        if root.is_split {
+        if root.has_slots() {
             root.revision += 1;
             return names::id_in(slot_of(key), root.revision);
         }
@@ -230,9 +231,27 @@ impl Tx {
         root.id
     }
 
-    /// True if one key can take over the records under another one's id.
-    pub fn shares_ids(&self, key: &[u8], other: &[u8]) -> bool {
-        !self.is_split() || slot_of(key) == slot_of(other)
+    /// True if the key `to` can take over this head of the key `from`, with the records under its id. Otherwise the
+    /// value must be copied.
+    pub fn may_take_over(&self, head: &Head, from: &[u8], to: &[u8]) -> bool {
+        if !self.has_slots() || from == to {
+            return true;
+        }
+        let slot = slot_of(to);
+        let is_stray = head.id.is_some_and(|id| names::slot_of_id(id) != slot);
+        if !is_stray && slot_of(from) == slot {
+            return true;
+        }
+        let state = &mut *self.state();
+        let is_splitting = state.strays.are_unwanted && !active(Mutant::StrayMadeDuringSplit);
+        if !state.context.keeps_guarantees() || !state.scope.has_all_slots() || is_splitting {
+            return false;
+        }
+        state.root.has_strays |= is_stray;
+        if head.kind != Kind::String || head.id.is_some() {
+            state.root.guarantees |= Guarantee::Rename as u8;
+        }
+        true
     }
 
     /// The name of a record under an id.

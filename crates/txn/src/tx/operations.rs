@@ -64,10 +64,10 @@ impl Tx {
     /// True if the job has done so much that it should end, if it can, and let others run.
     #[inline]
     pub fn should_yield(&self) -> bool {
-        let State { write_set, scope, .. } = &*self.state();
+        let write_set = &self.state().write_set;
         let is_long = write_set.replies.len() + write_set.written_bytes() >= PIPELINE_BYTES
             || write_set.work.done >= PIPELINE_WORK;
-        is_long || scope.held_locks().is_some()
+        is_long || write_set.is_last_operation
     }
 
     /// What writes of this size count towards the job's limits: twice as much while the feed is on.

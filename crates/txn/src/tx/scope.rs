@@ -6,6 +6,7 @@ use crate::model::head::Head;
 use crate::model::job::Job;
 use crate::model::names::{self, Name, Owner};
 use crate::model::redirect::{Need, Obstacle};
+use crate::model::root::Guarantee;
 use crate::model::slots::{SLOTS, SlotRange, slot_of};
 use crate::mutants::{Mutant, active};
 use crate::protocol::locks::LockMode;
@@ -53,6 +54,22 @@ impl Tx {
         self.state().root.is_split
     }
 
+    /// True if the names of a key's records begin with its slot: in a split bucket, and in one that can be split later.
+    #[inline]
+    pub fn has_slots(&self) -> bool {
+        self.state().root.has_slots()
+    }
+
+    /// Records that a client relies on this guarantee, so that the bucket does not split unasked.
+    pub fn rely_on(&self, guarantee: Guarantee) {
+        let state = &mut *self.state();
+        // A full disk may not take the log entry, and reads would wait behind that.
+        let is_recorded = !state.context.is_full && !active(Mutant::GuaranteeUnrecorded);
+        if is_recorded && state.context.keeps_guarantees() && state.scope.has_all_slots() {
+            state.root.guarantees |= guarantee as u8;
+        }
+    }
+
     /// True if the job runs at a coordinator, and not at a group's leader.
     pub fn is_coordinated(&self) -> bool {
         self.state().scope.held_locks().is_some()
@@ -71,6 +88,16 @@ impl Tx {
             Need::AllGroups
         };
         self.state().check_bucket(need)
+    }
+
+    /// Like [`Self::need_all_groups`], for an operation that sees one moment in a bucket of one group. It still does
+    /// after splits that nobody has asked for.
+    pub fn need_all_keys(&self) -> Result<()> {
+        if self.context().keeps_guarantees() {
+            self.need_bucket()
+        } else {
+            self.need_all_groups()
+        }
     }
 
     /// Call this when a listing has reached the end of `done`, having `seen` fewer keys than it `wanted`. Returns
@@ -142,6 +169,13 @@ impl Tx {
         let state = self.state();
         let grant = state.scope.held_locks().and_then(|locks| locks.grant_of(slot));
         grant.map_or(state.context.time_ms, |grant| grant.time_ms)
+    }
+
+    /// The [`Tx::revision_min`] of the group that has this slot.
+    pub fn revision_min_at(&self, slot: u16) -> u64 {
+        let state = self.state();
+        let grant = state.scope.held_locks().and_then(|locks| locks.grant_of(slot));
+        grant.map_or(state.revision_min(), |grant| grant.revision_min)
     }
 
     /// Lets the sweep ask its node to run a job that may need other groups; see [`Done::jobs`](crate::Done::jobs).

@@ -1,5 +1,5 @@
-//! The size of a bucket that has a limit, and of a split bucket's group: the bytes of the names and records of its
-//! keys, before compression.
+//! The size of a bucket that has a limit or slots, and of a split bucket's group: the bytes of the names and records of
+//! its keys, before compression.
 //!
 //! The root, the record with the bucket's counters, holds the sum. Each job adds what it writes, less what it has found
 //! under the same names. When a bucket gets a limit, the expiry sweep counts what is there. A new leader begins an
@@ -51,9 +51,9 @@ impl Tx {
         }
     }
 
-    /// Reports the approximate size of an unsplit bucket that [may be split](crate::JobContext::may_split).
+    /// Reports the approximate size of the unsplit bucket of DynamoDB's tables.
     pub fn estimate_size(&self, bytes: u64) {
-        self.state().estimated_bytes = bytes;
+        self.state().estimated_bytes = Some(bytes);
     }
 
     /// Deletes a record that the job may not have read. `length` is that of its value, for the bucket's size.

@@ -1,5 +1,5 @@
-//! The steady calendar of a split bucket's group: it is set from the wall clock once, and then advances with the
-//! group's time. A child inherits it in a split.
+//! The steady calendar of a group in a bucket with slots: it is set from the wall clock once, and then advances with
+//! the group's time. A child inherits it in a split.
 //!
 //! It is for ttls that a language keeps in its own records. Unlike those in heads, they are not translated when a
 //! backup is restored into groups with other times. Steady dates stay close to the wall clock, so they keep their
@@ -18,7 +18,8 @@ pub struct SteadyDate {
 }
 
 impl Tx {
-    /// The steady date in the group of this key; `None` in an unsplit bucket, or until [`Tx::start_steady_calendar`].
+    /// The steady date in the group of this key; `None` in a bucket without slots, or until
+    /// [`Tx::start_steady_calendar`].
     pub fn steady_date(&self, key: &[u8]) -> Option<SteadyDate> {
         let state = self.state();
         let (time_ms, shift_ms) = match state.scope.held_locks() {

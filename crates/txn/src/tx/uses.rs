@@ -15,6 +15,11 @@ impl Tx {
         result
     }
 
+    /// False in a [no-touch](crate::Job::without_touch) job, such as a tool's survey of the keys.
+    pub fn counts_uses(&self) -> bool {
+        !self.state().write_set.room.is_no_touch
+    }
+
     /// Counts a use of an existing key, even in a no-touch job.
     pub fn touch(&self, key: &[u8]) {
         let state = &mut *self.state();
@@ -23,6 +28,7 @@ impl Tx {
         }
         let hash = state.root.hash(key);
         if state.write_set.room.is_new_use(hash) {
+            state.note_tag_in(key);
             state.uses.record(hash, state.root.revision, state.root.keys);
         }
     }
@@ -50,6 +56,12 @@ impl Tx {
                 .uses
                 .ignore_write(hash, old.last_write(), revision, state.root.keys);
         }
+    }
+}
+
+impl State {
+    pub(crate) fn note_tag_in(&mut self, key: &[u8]) {
+        self.uses.has_tags |= self.root.has_slots() && key.contains(&b'{');
     }
 }
 

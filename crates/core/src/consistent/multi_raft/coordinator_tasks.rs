@@ -7,14 +7,14 @@ use std::rc::Rc;
 
 use torc_txn::JobContext;
 use torc_txn::feed::FEED_LANGUAGE;
-use torc_txn::groups::{CoordinatorTask, Map, Needs, Outgoing, RecoveryAction, Report};
+use torc_txn::groups::{CoordinatorTask, Map, Needs, Outgoing, RecoveryAction, Report, Run};
 
 use crate::base::id::{BucketId, GroupId, RequestId};
 use crate::base::limits::{CALLS_MAX, JOB_MS_MAX};
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
 use crate::cluster;
-use crate::cluster::group_view::Oversize;
+use crate::cluster::group_view::SplitObstacle;
 use crate::consistent::calls::{self, Request};
 use crate::consistent::job_context::bucket_context;
 use crate::consistent::multi_raft::Groups;
@@ -54,6 +54,8 @@ struct Client {
     is_in_doubt: bool,
     /// The client has stopped waiting, and gets a result only if its job has taken effect.
     has_given_up: bool,
+    /// If the job is a run of a pipeline: the request for all of that pipeline.
+    pipeline: Option<Box<(Request, Run)>>,
 }
 
 #[derive(Debug)]
@@ -195,8 +197,9 @@ impl CoordinatorTasks {
 }
 
 impl Groups {
-    /// Begins a coordinator task for a client's job in a split bucket.
-    pub(super) fn begin_task(&mut self, request: Request, site: &mut Site) {
+    /// Begins a coordinator task for a client's job in a split bucket. If the job is a run, `pipeline` is the request
+    /// from which it was taken.
+    pub(super) fn begin_task(&mut self, request: Request, pipeline: Option<Box<(Request, Run)>>, site: &mut Site) {
         let now = site.now.time;
         let bucket = request.bucket;
         if self.tasks.len() >= CALLS_MAX {
@@ -213,6 +216,7 @@ impl Groups {
             may_write: request.job.may_write(),
             is_in_doubt: false,
             has_given_up: false,
+            pipeline,
         };
         if let (Origin::Client(id), true) = (request.origin, request.may_block()) {
             self.tasks.blocking.insert(id, self.tasks.last_id + 1);
@@ -307,6 +311,11 @@ impl Groups {
                 is_in_doubt: false,
                 ..
             }) => self.tasks.answer(id, calls::given_up(), site),
+            Some(Client {
+                is_in_doubt: false,
+                pipeline: Some(_),
+                ..
+            }) if is_too_much => self.cut_run(id, site),
             Some(Client { is_in_doubt: false, .. }) if is_too_much => {
                 site.stats.busy += 1;
                 let failure = Failure::refused(Cause::Busy { retry_after_ms: 100 });
@@ -322,6 +331,18 @@ impl Groups {
             background.inspect(|background| _ = self.tasks.background.remove(background));
         } else {
             self.tasks.wake_at(id, due.min(deadline.unwrap_or(Time::NEVER)));
+        }
+    }
+
+    /// Ends the transaction of a run that has had no effect, and routes its pipeline group by group.
+    fn cut_run(&mut self, id: u64, site: &Site) {
+        let Some(running) = self.tasks.running.get_mut(&id) else {
+            return;
+        };
+        running.task.cancel();
+        if let Some(pipeline) = running.client.take().and_then(|client| client.pipeline) {
+            let (pipeline, run) = *pipeline;
+            self.router.on_declined(pipeline, run, site.now.time);
         }
     }
 
@@ -358,20 +379,18 @@ impl Groups {
                 publish_from_job(Publication::of_job(bucket, channel, message), site);
             }
             (Report::Unpublished, _) => report_unpublished(site),
-            (Report::Median(first), Some(&BackgroundTask::Measure(group))) => {
-                self.splits.on_median(group);
-                self.proposals.push(cluster::Command::Split { group, first });
-            }
+            (Report::Declined, _) => self.cut_run(id, site),
+            (Report::Cuts(cuts), Some(&BackgroundTask::Measure(group))) => self.growth.on_measured(group, Ok(cuts)),
             (Report::Indivisible(slot), Some(&BackgroundTask::Measure(group))) => {
-                self.splits.on_indivisible(group, Oversize::Slot(slot));
+                self.growth.on_measured(group, Err(SplitObstacle::Slot(slot)));
             }
             (Report::Uneven, Some(&BackgroundTask::Measure(group))) => {
-                self.splits.on_indivisible(group, Oversize::Uneven)
+                self.growth.on_measured(group, Err(SplitObstacle::Uneven));
             }
             (Report::Split, Some(&BackgroundTask::Split(_, child))) => {
                 self.proposals.push(cluster::Command::SplitDone(child))
             }
-            (Report::Median(_) | Report::Indivisible(_) | Report::Uneven | Report::Split, _) => {
+            (Report::Cuts(_) | Report::Indivisible(_) | Report::Uneven | Report::Split, _) => {
                 unreachable!("only background tasks report that")
             }
         }

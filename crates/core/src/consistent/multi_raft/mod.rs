@@ -5,6 +5,7 @@
 
 mod balance;
 mod coordinator_tasks;
+mod growth;
 mod index;
 mod lag;
 mod pipelines;
@@ -33,6 +34,7 @@ use crate::consistent::group::member::GroupMember;
 use crate::consistent::group::status_poll::{NoRescue, Rescue};
 use crate::consistent::multi_raft::balance::Balance;
 use crate::consistent::multi_raft::coordinator_tasks::CoordinatorTasks;
+use crate::consistent::multi_raft::growth::Growth;
 use crate::consistent::multi_raft::index::Index;
 use crate::consistent::multi_raft::pipelines::Pipelines;
 use crate::consistent::multi_raft::quiescence_reports::{NodeConditions, Reports};
@@ -75,6 +77,7 @@ pub struct Groups {
     pipelines: Pipelines,
     tasks: CoordinatorTasks,
     splits: Splits,
+    pub(crate) growth: Growth,
     conditions: NodeConditions,
     reports: Reports,
     due: Time,
@@ -114,6 +117,7 @@ impl Groups {
             pipelines: Pipelines::default(),
             tasks: CoordinatorTasks::default(),
             splits: Splits::default(),
+            growth: Growth::default(),
             conditions: NodeConditions::default(),
             reports: Reports::default(),
             due: Time::NEVER,
@@ -303,6 +307,7 @@ impl Groups {
     pub fn end_turn(&mut self, mut storage: Option<&mut (dyn CachedRecords + '_)>, site: &mut Site) {
         self.serve_starved(site);
         self.check_splits(site);
+        self.check_growth(site);
         self.route_again(site);
         self.run_tasks(site);
         for (id, node) in self.balance.next_step(&self.groups, site) {
@@ -353,6 +358,7 @@ impl Groups {
         self.balance.follow_ring(site.id, site.routing.ring().cluster());
         self.router.follow_ring(site.routing.ring().cluster());
         self.splits.follow_ring(site);
+        self.growth.follow_ring(site);
         let is_gone = |id: &GroupId, group: &mut BucketGroup| {
             group.has_no_replica() && part_of(*id, site).is_none() && site.catalog.bucket(bucket_of(*id)).is_none()
         };

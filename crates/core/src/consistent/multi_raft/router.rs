@@ -6,11 +6,12 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use torc_txn::feed::{self, FEED_LANGUAGE};
-use torc_txn::groups::{Map, Needs, Redirect, Route};
+use torc_txn::groups::{Map, Needs, Redirect, Route, Run};
 use torc_txn::{Job, LanguageId};
 
 use crate::base::features;
 use crate::base::id::{BucketId, GroupId, RequestId};
+use crate::base::limits::CALLS_MAX;
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
 use crate::cluster::Cluster;
@@ -26,6 +27,9 @@ use crate::site::local::Origin;
 /// A redirected request is routed again after this many milliseconds if the redirect told nothing new: this node's map
 /// does not show yet where the slots have gone.
 const RETRY_MS: u64 = 5;
+/// After a run of a pipeline was declined, its bucket's runs of that kind are cut for this many milliseconds. Each of
+/// their remainders would otherwise try again.
+const CONTENDED_MS: u64 = 100;
 /// The timeout of a job that a group's background upkeep (the sweep) has asked for.
 const SWEEP_JOB_MS: u64 = 3_000;
 
@@ -38,6 +42,7 @@ pub(crate) struct Router {
     ends: BTreeMap<GroupId, u16>,
     /// Requests that wait to be routed again, each with the time for that.
     redirected: Vec<(Time, Request)>,
+    contended_until: BTreeMap<(BucketId, Run), Time>,
 }
 
 impl Router {
@@ -60,6 +65,8 @@ impl Router {
         }
         let map = |(bucket, (groups, is_changing))| (bucket, Rc::new(Map::new(groups, is_changing)));
         self.maps = by_bucket.into_iter().map(map).collect();
+        self.contended_until
+            .retain(|(bucket, _), _| self.maps.contains_key(bucket));
     }
 
     /// Records a group's report that it has no slot from `end` on.
@@ -76,6 +83,13 @@ impl Router {
             let pause_ms = if request.needs.add(redirect.need) { 0 } else { RETRY_MS };
             self.redirected.push((site.now.time.plus_ms(pause_ms), request));
         }
+    }
+
+    /// Takes back a pipeline whose run has failed as a transaction.
+    pub(super) fn on_declined(&mut self, pipeline: Request, run: Run, now: Time) {
+        self.contended_until
+            .insert((pipeline.bucket, run), now.plus_ms(CONTENDED_MS));
+        self.redirected.push((now, pipeline));
     }
 
     pub(crate) fn on_job_of_sweep(&mut self, group: GroupId, job: Job, site: &Site) {
@@ -127,7 +141,25 @@ impl Groups {
         {
             return self.begin_parts(&request, parts, site);
         }
+        if let Some((first, run)) = self.run_in(&request, deadline, site) {
+            return self.begin_task(first, Some(Box::new((request, run))), site);
+        }
         self.route(request, deadline, site);
+    }
+
+    /// The request for the start of a pipeline, if that is to run as one transaction.
+    #[inline]
+    fn run_in(&self, request: &Request, deadline: Time, site: &Site) -> Option<(Request, Run)> {
+        let map = self.router.map(request.bucket)?;
+        if request.is_stale || request.may_block() || self.tasks.len() >= CALLS_MAX / 2 {
+            return None;
+        }
+        let is_up = |group| has_majority(GroupId(group), site);
+        let (job, run) = map.run_in(&self.settings.languages, &request.job, is_up)?;
+        let is_contended = self.router.contended_until.get(&(request.bucket, run)) > Some(&site.now.time);
+        let needs = Needs::of_run(run);
+        let is_tried = !is_contended && self.refusal_of(request, deadline, site).is_none();
+        is_tried.then_some((Request { job, needs, ..*request }, run))
     }
 
     /// Routes the redirected requests that are due.
@@ -156,7 +188,7 @@ impl Groups {
             return self.begin(GroupId::of(request.bucket), request, site);
         };
         if request.job.language() == FEED_LANGUAGE {
-            return self.begin_task(request, site);
+            return self.begin_task(request, None, site);
         }
         match map.route(&self.settings.languages, &mut request.job, &request.needs) {
             Route::Group(group) => self.begin(GroupId(group), request, site),
@@ -164,7 +196,7 @@ impl Groups {
                 let group = map.first_group(|group| has_majority(GroupId(group), site));
                 self.begin(GroupId(group), request, site);
             }
-            Route::Transaction => self.begin_task(request, site),
+            Route::Transaction => self.begin_task(request, None, site),
         }
     }
 

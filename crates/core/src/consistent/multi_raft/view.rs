@@ -58,6 +58,12 @@ impl Groups {
         self.groups.get(&group).and_then(BucketGroup::serving).is_some()
     }
 
+    /// True while this node's member of the group awaits records from a snapshot transfer.
+    pub(crate) fn lacks_records(&self, group: GroupId) -> bool {
+        let member = self.groups.get(&group).and_then(|group| group.member.as_ref());
+        member.is_some_and(|member| member.raft_log.missing.is_some())
+    }
+
     /// The groups that this node leads, each with its bucket.
     pub(crate) fn led(&self, site: &Site) -> impl Iterator<Item = (BucketId, &torc_txn::Database)> {
         let cluster = site.routing.ring().cluster();
@@ -95,8 +101,6 @@ impl Groups {
         let service = member.and_then(|member| member.service.as_ref());
         let voters = group.map(|group| known_voters(group, site)).unwrap_or_default();
         let database = service.map(|service| &service.database);
-        let bytes =
-            database.and_then(|database| Some(database.group_bytes()?.saturating_sub(database.retained_bytes())));
         GroupView {
             bucket,
             id,
@@ -112,8 +116,8 @@ impl Groups {
             calls: group.map_or(0, |group| group.calls.len()),
             waiters: service.map_or(0, |service| service.queue.blocked.waiters()),
             proposals: service.map_or(0, |service| service.proposals),
-            bytes,
-            oversize: bytes.and_then(|bytes| self.oversize(id, bytes, site)),
+            bytes: mapped.and(database).and_then(torc_txn::Database::group_bytes),
+            overgrown: database.and_then(|_| self.growth.overgrown(id)),
             awaits_reconciling: database.is_some_and(torc_txn::Database::awaits_reconciling),
             locks: service.map_or(0, |service| service.database.lock_count()),
         }

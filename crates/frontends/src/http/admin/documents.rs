@@ -5,7 +5,7 @@ use torc_core::cluster::ring::{Ring, placement_hash};
 use torc_core::cluster::{self, Stage};
 use torc_core::consistent::places_of;
 use torc_core::model::bucket::{
-    Api, Bucket, Catalog, Conflict, Durability, Mode, PipelineOrder, StorageClass, TABLES_BUCKET, TtlFor,
+    Api, Bucket, Catalog, Conflict, Durability, Mode, PipelineOrder, Splitting, StorageClass, TABLES_BUCKET, TtlFor,
 };
 
 use crate::http::api::{
@@ -69,7 +69,12 @@ impl BucketView {
             bytes_max: Some(bucket.size.bytes_max).filter(|bytes| *bytes > 0),
             requests_max: Some(bucket.requests_max).filter(|requests| *requests > 0),
             eviction: (bucket.size != Default::default()).then(|| bucket.size.eviction.name().to_owned()),
-            groups: Some(bucket.groups).filter(|groups| *groups > 0),
+            groups: match bucket.splitting {
+                Splitting::AsSet => Some(bucket.groups).filter(|groups| *groups > 0),
+                Splitting::Auto => None,
+                Splitting::Never => Some(0),
+            },
+            split: (bucket.splitting != Splitting::AsSet).then_some(bucket.groups > 0),
             pipeline_order: (bucket.pipeline_order == PipelineOrder::Key).then_some(OrderScope::Key),
             placement: PlacementView::of(ring.cluster().wanted_by(bucket.id)),
             items: None,

@@ -73,9 +73,12 @@ pub struct BucketView {
     /// Which keys it evicts at that size, in the words of Redis's `maxmemory-policy`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub eviction: Option<String>,
-    /// A split bucket has so many groups at least, and more as it grows.
+    /// The bucket was set to have so many groups at least, and more as it grows. With 0 it never splits.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub groups: Option<u16>,
+    /// Whether the bucket has been split. It is left out if it has a number of `groups` above 0, or can't be split.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub split: Option<bool>,
     /// Which commands of a Redis pipeline keep their order. It is left out for `connection`, the default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pipeline_order: Option<OrderScope>,
@@ -87,6 +90,20 @@ pub struct BucketView {
     /// Their size, as DynamoDB counts it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bytes: Option<u64>,
+}
+
+impl BucketView {
+    /// True if the bucket is divided among Raft groups by slots.
+    #[must_use]
+    pub fn is_split(&self) -> bool {
+        self.split.unwrap_or(self.groups > Some(0))
+    }
+
+    /// True if the bucket is split, or may be at any time.
+    #[must_use]
+    pub fn has_slots(&self) -> bool {
+        self.split.is_some() || self.groups.is_some()
+    }
 }
 
 words! {
@@ -221,9 +238,13 @@ pub struct BucketSettings {
     pub requests_max: Option<u32>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub eviction: Option<String>,
-    /// Makes a new consistent bucket a split one, with so many groups at least. A higher number splits groups.
+    /// Splits a consistent bucket into so many groups at least, and further as it grows, whatever its clients use. 0
+    /// forbids splits.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub groups: Option<u16>,
+    /// Ignored, so that what GET shows can be sent back.
+    #[serde(skip_serializing)]
+    pub split: Option<bool>,
     /// With `key`, the groups of a split bucket work on a Redis pipeline side by side.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub pipeline_order: Option<OrderScope>,

@@ -38,10 +38,9 @@ pub(crate) async fn import(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
         return add_library(tx, &piece).await;
     };
     let hash = XxHash3_64::oneshot_with_seed(piece.stamp, key);
-    // In a bucket of several Raft groups the staging key must lie in the key's hash slot, since the key takes over its
-    // records.
+    // In a bucket with slots the staging key must lie in the key's slot, since the key takes over its records.
     let tag = || {
-        if tx.is_split() {
+        if tx.has_slots() {
             tag_of(slot_of(key)).to_vec()
         } else {
             Vec::new()

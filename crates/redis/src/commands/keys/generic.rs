@@ -66,10 +66,14 @@ async fn kind(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
 }
 
 async fn revision(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
-    Ok(tx
-        .head_front(&words[1])
-        .await?
-        .map_or(Reply::Nil, |head| Reply::unsigned(head.revision)))
+    let Some(head) = tx.head_front(&words[1]).await? else {
+        return Ok(Reply::Nil);
+    };
+    // The revision of a string may serve as a fencing token.
+    if head.kind == Kind::String && tx.counts_uses() {
+        tx.rely_on(torc_txn::Guarantee::Tokens);
+    }
+    Ok(Reply::unsigned(head.revision))
 }
 
 async fn watch(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
@@ -85,7 +89,7 @@ async fn watch(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
 
 async fn rename(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let head = tx.head(&words[1]).await?.ok_or(Error::NO_SUCH_KEY)?;
-    if !tx.shares_ids(&words[1], &words[2]) {
+    if !tx.may_take_over(&head, &words[1], &words[2]) {
         let copy = duplicate(tx, &words[1], head, &words[2]).await?;
         tx.remove(&words[1]).await?;
         put_copy(tx, &words[1], &words[2], &copy).await?;

@@ -5,7 +5,7 @@
 use bytes::Bytes;
 use torc_txn::limits::PAGE_RECORDS_MAX;
 use torc_txn::names::{self, Name, PLACES};
-use torc_txn::slots::{SLOTS, SlotRange};
+use torc_txn::slots::{SLOTS, SlotRange, slot_of};
 use torc_txn::{Fronts, Head, Range};
 
 use crate::execution::flags::READ;
@@ -164,7 +164,7 @@ async fn scan(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
 }
 
 async fn keys(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
-    tx.need_all_groups()?;
+    tx.need_all_keys()?;
     let mut listing = Listing {
         pattern: Some(&words[1]),
         ..Listing::default()
@@ -180,9 +180,28 @@ async fn keys(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
 
 async fn randomkey(tx: &Tx, _: &[Bytes]) -> Result<Reply> {
     tx.need_all_groups()?;
+    let place = tx.random() % PLACES;
+    let mut found = keys_from(tx, place).await?;
+    // The keys of one tag lie together, so nearly every place leads to the first ones of them.
+    if let Some(Reply::Bulk(key)) = found
+        .last()
+        .filter(|_| tx.has_slots() && found.len() >= RANDOM_AMONG as usize)
+    {
+        let slot = slot_of(key);
+        if key.contains(&b'{') {
+            found.retain(|other| !matches!(other, Reply::Bulk(other) if slot_of(other) == slot));
+            found.extend(keys_from(tx, u64::from(slot) * PLACES_OF_SLOT + place % PLACES_OF_SLOT).await?);
+        }
+    }
+    let place = (tx.random() as usize).checked_rem(found.len());
+    Ok(place.map_or(Reply::Nil, |place| found.swap_remove(place)))
+}
+
+/// A few keys from this place on, or else from the start.
+async fn keys_from(tx: &Tx, place: u64) -> Result<Vec<Reply>> {
     let mut listing = Listing::default();
     let mut pages = 0;
-    for mut cursor in [tx.random() % PLACES, 0] {
+    for mut cursor in [place, 0] {
         while listing.found.is_empty() || listing.found.len() < RANDOM_AMONG as usize && pages < RANDOM_PAGES {
             pages += 1;
             cursor = listing.advance(tx, cursor, RANDOM_AMONG).await?;
@@ -191,6 +210,5 @@ async fn randomkey(tx: &Tx, _: &[Bytes]) -> Result<Reply> {
             }
         }
     }
-    let place = (tx.random() as usize).checked_rem(listing.found.len());
-    Ok(place.map_or(Reply::Nil, |place| listing.found.swap_remove(place)))
+    Ok(listing.found)
 }

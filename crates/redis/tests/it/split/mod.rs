@@ -1,6 +1,7 @@
 //! Split buckets, whose groups are maps in memory.
 
 mod fields;
+mod first_split;
 mod pieces;
 mod sizes;
 mod sweep;

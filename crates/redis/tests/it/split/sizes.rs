@@ -152,12 +152,12 @@ fn a_cache_is_not_split_where_a_half_would_lose_the_room_for_its_keys() {
             .for_each(|prefix| fill(&mut bucket.groups[0], prefix, 0..140));
         // With tags, the upper half would have more than half of the slots and a quarter of the bytes.
         (0..100).for_each(|number| drop(ask(&mut bucket.groups[0], &format!("DEL {{c}}{number}"))));
-        let task = CoordinatorTask::measure(bucket.map.clone(), bucket.groups[0].context, 0);
+        let task = CoordinatorTask::measure(bucket.map.clone(), bucket.groups[0].context, 0, None);
         let reports = bucket.drive(task, |_| {});
         assert!(
             matches!(
                 (&reports[..], is_split),
-                ([Report::Median(_)], true) | ([Report::Uneven], false)
+                ([Report::Cuts(_)], true) | ([Report::Uneven], false)
             ),
             "{reports:?}"
         );

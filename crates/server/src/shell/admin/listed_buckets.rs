@@ -207,6 +207,8 @@ fn is_as_listed(bucket: &Bucket, listed: &Bucket) -> bool {
         history_seconds: bucket.history_seconds,
         script_seconds_max: bucket.script_seconds_max,
         requests_max: bucket.requests_max,
+        groups: bucket.groups,
+        splitting: bucket.splitting,
         pipeline_order: bucket.pipeline_order,
         ..listed.clone()
     };
@@ -217,6 +219,7 @@ fn is_as_listed(bucket: &Bucket, listed: &Bucket) -> bool {
 async fn creation_of(shell: &Shell, bucket: &Bucket, cluster: &Arc<Cluster>) -> Result<Command, String> {
     let mut bucket = bucket.clone();
     cluster.let_ttl_cover_all(&mut bucket);
+    cluster.let_split(&mut bucket);
     let cluster = Arc::clone(cluster);
     let stamp = revision_stamp(shell);
     stamp(&mut bucket, &cluster);

@@ -16,7 +16,7 @@ use torc_core::base::id::BucketId;
 use torc_frontends::http::watch::{self, Audience, Filter, events};
 use torc_frontends::http::{Code, Problem};
 use torc_frontends::resp::Ticket;
-use torc_txn::feed::{BackupPoint, Call, Commit, Opening, Refusal, Watcher};
+use torc_txn::feed::{Call, Commit, Opening, Refusal, Watcher};
 use torc_txn::{Job, Replies};
 
 use crate::shell::clients::Client;
@@ -278,7 +278,7 @@ impl Calls {
         };
         let read = |replies: &Replies| match self.is_split {
             true => Opening::of(replies),
-            false => BackupPoint::of(replies).map(|mark| Opening::at(mark.revision)),
+            false => Opening::of_watch(replies),
         };
         self.once(self.opening_job(kept_ms), 0, read).await
     }

@@ -26,6 +26,8 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use tempfile::TempDir;
+use torc_backup::Binary;
+use torc_core::model::bucket::{Bucket, Splitting};
 
 use crate::harness::{Cluster, Node, Reply, Settings, command, done, err, eventually, torc_with};
 
@@ -62,6 +64,15 @@ impl Target {
             let json = zstd::decode_all(packed).expect("not encrypted");
             let mut manifest: Value = serde_json::from_slice(&json).expect("JSON");
             manifest["version"] = 3.into();
+            // That release knows names with slots only in split buckets.
+            for saved in manifest["buckets"].as_array_mut().expect("a list") {
+                let settings: Binary = serde_json::from_value(saved["settings"].take()).expect("base64");
+                let (mut bucket, wanted) = Bucket::from_saved(&settings.0).expect("settings");
+                if std::mem::take(&mut bucket.splitting) != Splitting::AsSet {
+                    bucket.groups = bucket.groups.max(1);
+                }
+                saved["settings"] = json!(Binary(bucket.to_saved(&wanted)));
+            }
             let packed = zstd::encode_all(manifest.to_string().as_bytes(), 1).expect("in memory");
             std::fs::write(path, [envelope, &packed].concat()).expect("writable");
         }

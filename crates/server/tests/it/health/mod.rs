@@ -106,7 +106,7 @@ impl Seen {
         self.go_while(node, aging(node, json!({})));
     }
 
-    fn cause(&self, at: usize) -> &str {
+    pub fn cause(&self, at: usize) -> &str {
         self.findings[at]["cause"].as_str().expect("a cause")
     }
 }
@@ -209,6 +209,7 @@ fn every_kind_of_finding_is_provoked_by_a_test() {
         include_str!("../merging/data.rs"),
         include_str!("../merging/site_trouble.rs"),
         include_str!("../sharing/mod.rs"),
+        include_str!("../split_buckets/unasked.rs"),
         include_str!("../upgrade_hold.rs"),
     ];
     let words = sources.iter().flat_map(|source| source.split("&table::").skip(1));

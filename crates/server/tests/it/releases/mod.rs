@@ -14,6 +14,7 @@ mod outages;
 mod questions;
 mod refused;
 mod secured;
+mod slot_names;
 mod surface;
 mod tables;
 

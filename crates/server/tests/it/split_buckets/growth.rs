@@ -43,7 +43,7 @@ fn transfer(mut redis: Resp, seed: u64, moved: &AtomicU64, is_over: &AtomicBool)
 }
 
 /// Ends the clients, also if the test fails.
-struct Ending<'a>(&'a AtomicBool);
+pub(super) struct Ending<'a>(pub &'a AtomicBool);
 
 impl Drop for Ending<'_> {
     fn drop(&mut self) {
@@ -54,12 +54,12 @@ impl Drop for Ending<'_> {
 #[test]
 #[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_bucket_splits_by_its_size_under_load_and_a_scan_outlasts_that() {
-    let cluster = start(3, 1, "group_bytes_max = \"4MiB\"");
+    let cluster = start(3, 1, "group_bytes_max = \"1MiB\"");
     let [mut redis, mut scanner] = [0, 1].map(|at| cluster[at].database(1));
     open_accounts(&mut redis);
     let moved = AtomicU64::new(0);
     let is_over = AtomicBool::new(false);
-    let value = "v".repeat(10_000);
+    let value = "v".repeat(40_000);
     let mut filled = 0;
     let mut fill = |count: usize| {
         for key in filled..filled + count {

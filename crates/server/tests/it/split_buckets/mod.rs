@@ -1,7 +1,8 @@
-//! Split buckets on real processes. Each test replaces `strong`, which is database 1.
+//! Split buckets on real processes. Most tests replace `strong`, which is database 1.
 
 mod caches;
 mod commands;
+pub mod first_split;
 mod growth;
 mod idle_groups;
 mod isolation;
@@ -14,6 +15,7 @@ mod scans;
 mod splitting;
 mod stored;
 mod tables;
+mod unasked;
 mod watches;
 
 use std::time::Duration;
@@ -52,13 +54,13 @@ fn scanned(redis: &mut Resp, mut between: impl FnMut()) -> Vec<String> {
 
 #[test]
 #[ignore = "takes seconds: cargo xtask ci tests"]
-fn only_a_new_consistent_bucket_is_split() {
+fn only_a_consistent_bucket_is_split() {
     let cluster = start(1, 2, "");
-    run(&cluster, "bucket create whole --mode consistent");
+    run(&cluster, "bucket create k8s --api etcd");
     for (line, words) in [
         ("create a --groups 2", "only a consistent bucket"),
-        ("set whole --groups auto", "a whole bucket can't become split"),
-        ("set strong --groups 0", "write auto, or a number from 1 to 4096"),
+        ("set k8s --groups auto", "only a consistent bucket of keys"),
+        ("set strong --groups 0", "write auto, never, or a number from 1 to 4096"),
     ] {
         let output = torc(&cluster, &Vec::from_iter(["bucket"].into_iter().chain(line.split(' '))));
         assert!(!output.status.success() && err(&output).contains(words), "{output:?}");

@@ -144,13 +144,13 @@ fn check_that_siblings_refuse_each_others_numbers(node: &Node) {
 #[test]
 #[ignore = "slow: cargo xtask ci slow-tests"]
 fn tables_split_by_their_size_with_their_indexes_and_streams() {
-    let cluster = Cluster::of(3, "partitions = 32\ngroup_bytes_max = \"4MiB\"");
+    let cluster = Cluster::of(4, "partitions = 32\ngroup_bytes_max = \"1MiB\"");
     let node = &cluster[0];
     let items = 25 * BATCHES as u64;
     let groups = || run(&cluster, "bucket show ddb.").matches("slots ").count();
     create(node);
     for batch in 0..BATCHES {
-        put(&cluster[batch % 3], batch, 1_000);
+        put(&cluster[batch % 3], batch, 4_000);
         if batch == BATCHES / 2 {
             eventually("the pool is split", SOON, || groups() > 1);
             run(&cluster, "cluster wait --timeout 60");

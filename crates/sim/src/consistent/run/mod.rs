@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use torc_core::base::id::GroupId;
+use torc_core::model::bucket::{Bucket, Splitting};
 
 use crate::checkers::{Violation, damage};
 use crate::consistent::checkers::feed_space::FeedSpaceChecker;
@@ -191,8 +192,34 @@ impl<W: Workload> ConsistentRun<W> {
 
     fn tend(&mut self) {
         self.operator.tend(&mut self.world);
+        self.ask_for_groups();
         self.note_recoveries();
         self.note_situations();
+    }
+
+    /// Gives a bucket that has begun whole its groups, as `torc bucket set --groups` does, once that is due.
+    fn ask_for_groups(&mut self) {
+        let first_split = self.world.setup.group.as_ref().and_then(|plan| plan.first_split);
+        let Some((_, groups)) = first_split.filter(|(at_us, _)| *at_us <= self.world.now_us) else {
+            return;
+        };
+        let cluster = self.world.ring.cluster();
+        let id = self.world.setup.called_bucket();
+        let found = cluster
+            .buckets()
+            .find(|(bucket, _)| bucket.id == id && bucket.groups < groups);
+        if let Some(((old, _), wanted)) = found.zip(cluster.wanted_by(id)) {
+            let splitting = Splitting::AsSet;
+            let command = cluster.to_adjust(
+                Bucket {
+                    groups,
+                    splitting,
+                    ..old.clone()
+                },
+                wanted.clone(),
+            );
+            self.operator.propose(command, &mut self.world);
+        }
     }
 
     fn note_recoveries(&mut self) {

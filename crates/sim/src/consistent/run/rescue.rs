@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use torc_core::base::id::GroupId;
 use torc_core::consistent::{Rescue, records};
 use torc_core::orders::{RescueEvent, RescueOrder, STATUS_POLL_MS};
+use torc_core::protocol::effect::Input;
 use torc_core::raft::{Content, Entry};
 use torc_txn::groups::slots_in;
 use torc_txn::names::{Owner, owner_of};
@@ -145,6 +146,16 @@ impl<W: Workload> ConsistentRun<W> {
         // As the docs say, the lost nodes are removed first.
         if (self.world.standing(Standing::Gone)).all(|lost| self.world.is_removed(lost)) {
             self.run_rescue(host, remains)?;
+        }
+        // A survivor that lacked records reports them as lost, and the operator gives them up.
+        for host in Vec::from_iter(self.world.standing(Standing::Wanted)) {
+            if self.world.hosts[host]
+                .node
+                .as_ref()
+                .is_some_and(|node| node.losses() > 0)
+            {
+                self.world.step(host, Input::DropLost);
+            }
         }
         self.run_for(PAUSE_US)
     }

@@ -12,8 +12,17 @@ use crate::world::World;
 
 /// Sends a command; `None` if nobody listens at that host.
 pub(super) fn send(host: usize, command: &str, wait_ms: u64, world: &mut World) -> Option<RequestId> {
+    send_words(host, &Vec::from_iter(command.split(' ')), wait_ms, world)
+}
+
+pub(super) fn send_words(
+    host: usize,
+    words: &[impl AsRef<[u8]>],
+    wait_ms: u64,
+    world: &mut World,
+) -> Option<RequestId> {
     let mut job = JobBuilder::pipeline();
-    job.push(Vec::from_iter(command.split(' ')));
+    job.push(words);
     let call = Call {
         bucket: BUCKET,
         job: job.finish(),

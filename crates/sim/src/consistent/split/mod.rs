@@ -8,6 +8,7 @@
 mod clients;
 mod commands;
 mod flushes;
+mod growth;
 mod history;
 mod keys;
 mod leases;
@@ -43,6 +44,7 @@ use crate::setup::kinds::RunKind;
 use crate::world::World;
 
 pub(super) use self::clients::ListClients;
+pub(super) use self::growth::Growth;
 pub(super) use self::pipelines::Pipelines;
 
 impl Workload for ListClients {
@@ -169,9 +171,10 @@ impl ConsistentRun<ListClients> {
     }
 
     /// Checks that no group still has records that a flush has deleted. A flush begins a new generation, whose number
-    /// is the first two bytes of a record's name; generation 0 is for the group's own records.
+    /// is the first two bytes of a record's name; generation 0 is for the group's own records, and the stamp has none.
     fn check_generations(&self) -> Result<(), Violation> {
         let names = self.groups().flat_map(|raft| raft.records.records.keys());
+        let names = names.filter(|name| **name != torc_txn::names::STAMP);
         let generations = BTreeSet::from_iter(names.map(|name| &name[..2]).filter(|it| **it != [0, 0]));
         if generations.len() > 1 {
             return Violation::new("rest", format!("the groups have the generations {generations:?}"));

@@ -197,7 +197,10 @@ impl Pipelines {
         // What the keys will have, if all writes succeed.
         let mut planned = self.values.clone();
         let mut steps = Vec::new();
-        for _ in 0..self.rng.log_between(1, 16) {
+        // Pipelines that are long, or only read, run as transactions.
+        let length_max = self.rng.pick(&[16, 16, 16, 16, 40, 200]);
+        let kinds = if self.rng.percent(15) { (1, 9) } else { (0, 19) };
+        for _ in 0..self.rng.log_between(1, length_max) {
             let keys = &self.clients[client].keys;
             let first = self.rng.index(KEYS_EACH);
             let pair = [first, (first + 1 + self.rng.index(KEYS_EACH - 1)) % KEYS_EACH].map(|at| keys[at].clone());
@@ -207,7 +210,7 @@ impl Pipelines {
                 *value += &format!("{},", self.writes);
                 (key.clone(), value.clone())
             };
-            steps.push(match self.rng.below(20) {
+            steps.push(match self.rng.between(kinds.0, kinds.1) {
                 0 => Step::Set(pair.iter().map(extend).collect()),
                 1 | 2 => Step::GetAll(pair.into()),
                 3..10 => Step::Get(pair[0].clone()),

@@ -59,6 +59,8 @@ enum Asked {
     Copy,
     /// A request that begins a watch, or renews the feed's retention for the current one.
     Open,
+    /// The same, at a node that knows the bucket as whole.
+    Watch,
     /// A request that asks where a watch from an earlier revision would have to begin.
     Rewind,
     /// The watch's next read of the feed.
@@ -227,6 +229,12 @@ impl Readers {
             (WATCHER, _) => (Asked::Open, feed::Call::Open { kept_ms }.job(), 0),
             _ => return false,
         };
+        let host = self.rng.index(world.hosts.len());
+        let is_whole = (world.cluster_at(host)).is_some_and(|cluster| cluster.groups_of(BUCKET).next().is_none());
+        let (asked, job) = match asked {
+            Asked::Open | Asked::Rewind if is_whole => (Asked::Watch, feed::Call::Watch { kept_ms }.job()),
+            _ => (asked, job),
+        };
         let call = command::Call {
             bucket: BUCKET,
             job,
@@ -236,7 +244,7 @@ impl Readers {
                 ..Options::default()
             },
         };
-        match world.request(self.rng.index(world.hosts.len()), Command::Call(call)) {
+        match world.request(host, Command::Call(call)) {
             Some(request) => {
                 self.requests.insert(request, (asked, world.now_us));
                 world.coverage.is_watching |= asked == Asked::Read;
@@ -269,7 +277,16 @@ impl Readers {
         let watched_us = (self.watches.last()).map_or(0, |watch| watch.marked_us.min(watch.current_us));
         let (needed_from_us, taken) = match asked {
             Asked::Copy => (self.copy.began_us, self.copy(replies, world.now_us)),
-            Asked::Open => (sent_us, self.on_opening(replies, sent_us, world.now_us)),
+            Asked::Open | Asked::Watch => {
+                let opening = match asked {
+                    Asked::Open => Opening::of(replies),
+                    _ => Opening::of_watch(replies),
+                };
+                (
+                    sent_us,
+                    opening.map(|opening| self.on_opening(opening, sent_us, world.now_us)),
+                )
+            }
             Asked::Rewind => (
                 sent_us,
                 Checkpoint::of(replies).map(|found| self.checkpoints.push(found)),
@@ -280,7 +297,9 @@ impl Readers {
         let may_expire = is_too_late || world.has_dropped_changes || world.setup.kind.has_rescue();
         match taken {
             Ok(()) | Err(Refusal::Unreadable) => {}
-            Err(Refusal::DiskFull) if asked == Asked::Open && world.setup.faults.contains(&FaultKind::DiskFull) => {}
+            Err(Refusal::DiskFull)
+                if matches!(asked, Asked::Open | Asked::Watch) && world.setup.faults.contains(&FaultKind::DiskFull) => {
+            }
             Err(Refusal::TooOld { .. }) if may_expire && asked == Asked::Copy => {
                 self.copy = BackupCopy::new(world.now_us, self.kept_ms);
             }
@@ -293,8 +312,7 @@ impl Readers {
         Ok(true)
     }
 
-    fn on_opening(&mut self, replies: &Replies, sent_us: u64, now_us: u64) -> Result<(), Refusal> {
-        let Opening { revision, checkpoint } = Opening::of(replies)?;
+    fn on_opening(&mut self, Opening { revision, checkpoint }: Opening, sent_us: u64, now_us: u64) {
         self.checkpoints.push(checkpoint);
         self.opened.push(Opened {
             revision,
@@ -327,7 +345,6 @@ impl Readers {
                 seen: Vec::new(),
             }),
         }
-        Ok(())
     }
 
     fn follow(&mut self, replies: &Replies, sent_us: u64, world: &mut World) -> Result<(), Refusal> {

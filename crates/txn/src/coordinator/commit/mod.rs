@@ -16,7 +16,7 @@ pub(crate) mod transaction;
 use std::rc::Rc;
 
 use crate::coordinator::commit::blocking::InheritedLocks;
-use crate::coordinator::routing::map::Map;
+use crate::coordinator::routing::map::{Map, Run};
 use crate::coordinator::task::{Link, Report, TIMEOUT_MS};
 use crate::model::limits::PIPELINE_BYTES;
 use crate::model::root::Feed;
@@ -51,6 +51,8 @@ pub(crate) struct Coordinator {
     position: Option<QueuePosition>,
     /// Above the [round](LockRequest::round) of every grant so far.
     next_round: u32,
+    /// `Some` if the job is a run, which makes only one attempt.
+    run: Option<Run>,
 }
 
 /// The result of a two-phase commit.
@@ -75,6 +77,7 @@ impl Coordinator {
             inherited: None,
             position: None,
             next_round: 0,
+            run: None,
         }
     }
 
@@ -125,11 +128,12 @@ impl Coordinator {
         // If all groups have just answered, a busy one is not stuck behind a dead one, so it is worth asking again.
         let mut repeats = if holds_up_all { REPEATS_MAX } else { 0 };
         let mut refusal = None;
+        let gives_way = self.run == Some(Run::Short);
         while let Some(asked) = parts.chunks(at_once).next() {
             let primary = locks.grants.first().map_or(asked[0].0, |granted| granted.group);
             // Waiting can't deadlock for the lowest missing lock, nor for passing locks: those are for reads that need
             // no snapshot, and block nobody.
-            let may_wait = asked.len() == 1 || is_passing;
+            let may_wait = (asked.len() == 1 || is_passing) && !gives_way;
             let send = |(group, slots): &(GroupNumber, SlotSet)| {
                 let reads = reads.within(slots, *group == primary);
                 let wanted = LockRequest {
@@ -193,7 +197,7 @@ impl Coordinator {
             let map = self.map();
             // A map that does not show the split yet would send the next round to the same group.
             let is_map_behind = moved.iter().any(|(group, slot)| map.group_of(*slot) == *group);
-            if refusal.is_some() || is_map_behind || link.is_cancelled() {
+            if refusal.is_some() || is_map_behind || (has_gap && gives_way) || link.is_cancelled() {
                 break;
             }
             let first = (locks.grants.last()).map_or(0, |granted| granted.grant.slots.bounds().end);
@@ -227,6 +231,7 @@ impl Coordinator {
         }
         self.refusals += 1;
         match refusal {
+            _ if self.run.is_some() => {}
             Some((_, Some(Reply::Busy))) => {
                 self.wait_longer();
                 link.sleep(1 + link.random() % 20).await;

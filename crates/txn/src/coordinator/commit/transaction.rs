@@ -32,10 +32,13 @@ use crate::scripts::Misses;
 use crate::state::held_locks::HeldLocks;
 use crate::state::scope::Scope;
 
+/// A run begins no further operation after this time. Each record that did not come with a grant costs a round trip.
+const RUN_MS_MAX: u64 = 100;
+
 impl CoordinatorTask {
-    /// Runs one operation as a transaction. It may block on empty keys, as `BLPOP` does, for `wait_ms`, and is stopped
-    /// when it has run for `job_ms_max`. `since_ms` is when its client began, by the clock of [`Self::advance`]: older
-    /// jobs go first in the lock queues.
+    /// Runs one operation, or a [run](crate::groups::Run), as a transaction. It may block on empty keys, as `BLPOP` does,
+    /// for `wait_ms`, and is stopped when it has run for `job_ms_max`. `since_ms` is when its client began, by the clock
+    /// of [`Self::advance`]: older jobs go first in the lock queues.
     pub fn transaction(
         map: Rc<Map>,
         context: JobContext,
@@ -74,6 +77,7 @@ impl CoordinatorTask {
                 waits_until_ms: link.now_ms().saturating_add(wait_ms),
                 coordinator: Coordinator {
                     position,
+                    run: needs.run,
                     ..Coordinator::new(link, since_ms)
                 },
                 languages,
@@ -82,7 +86,15 @@ impl CoordinatorTask {
                 needs,
                 job_ms_max,
             };
-            while !transaction.coordinator.link.is_cancelled() && !transaction.attempt().await {}
+            let mut has_written = false;
+            while !transaction.coordinator.link.is_cancelled() && !transaction.attempt().await {
+                // A run that has found an expired key gets a second attempt, in which it may delete that.
+                let must_write = transaction.needs.writes && !std::mem::replace(&mut has_written, true);
+                if transaction.needs.run.is_some() && !must_write {
+                    transaction.coordinator.link.report(Report::Declined);
+                    break;
+                }
+            }
             transaction.coordinator.leave();
         })
     }
@@ -119,6 +131,11 @@ impl Transaction {
             return false;
         };
         if self.coordinator.yields_to_reconciling(&locks).await {
+            return false;
+        }
+        // One group without room would refuse the writes of a run to all.
+        if self.needs.run.is_some() && self.job.may_write() && (locks.is_full() || locks.is_out_of_room()) {
+            self.coordinator.release(&locks);
             return false;
         }
         if mode == LockMode::Passing
@@ -298,10 +315,13 @@ impl Transaction {
         database.tx.state().write_set.room.is_exhausted = locks.is_out_of_room();
         let mut given = Given::Nothing;
         let mut stop_ms = link.now_ms() + self.job_ms_max;
+        let last_operation_ms = self.needs.run.map_or(0, |_| link.now_ms() + RUN_MS_MAX);
         while !link.is_cancelled() {
             self.coordinator.renew(locks);
+            let is_late = link.now_ms() >= last_operation_ms;
             link.state().held_bytes = {
-                let write_set = &database.tx.state().write_set;
+                let write_set = &mut database.tx.state().write_set;
+                write_set.is_last_operation = is_late;
                 fetcher.held_bytes() + write_set.held_bytes + write_set.written_bytes() + write_set.replies.len()
             };
             if link.now_ms() >= stop_ms {

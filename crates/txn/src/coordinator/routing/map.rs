@@ -15,6 +15,12 @@ use crate::protocol::requests::Reads;
 
 /// After this many redirects a job locks the whole bucket, because it keeps finding new keys.
 const MISSES_MAX: usize = 3;
+/// A run that only reads is worth a transaction from this many cuts on.
+const READING_CUTS_MIN: usize = 3;
+/// A run that writes is worth one from this many cuts for each of its groups on: it costs each group two commits.
+const WRITING_CUTS_PER_GROUP: usize = 3;
+/// A run with more cuts than this waits for locks.
+const SHORT_RUN_CUTS_MAX: usize = 100;
 
 #[derive(Debug)]
 pub struct Map {
@@ -39,6 +45,18 @@ pub struct Needs {
     of_bucket: Option<Need>,
     /// The job has found that it must write, such as to delete an expired key.
     pub(crate) writes: bool,
+    /// `Some` if the job is a run.
+    pub(crate) run: Option<Run>,
+}
+
+/// The operations of a pipeline up to its first barrier, as one transaction. A *cut* is a place at which the run changes
+/// its group. If the transaction's only attempt fails, the run is cut there, and takes a round trip for each cut.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Run {
+    /// It gives way if a slot is busy.
+    Short,
+    /// It waits for busy slots.
+    Long,
 }
 
 /// How a job is to run.
@@ -141,6 +159,44 @@ impl Map {
         parts.into_iter().zip(jobs).map(part).collect()
     }
 
+    /// The [`Run`] at the start of a pipeline, if a transaction is cheaper than its cuts. It ends before a group that is
+    /// not up.
+    pub fn run_in(&self, languages: &Languages, job: &Job, is_up: impl Fn(GroupNumber) -> bool) -> Option<(Job, Run)> {
+        if self.groups.len() == 1 || job.requests() == 1 || job.is_transaction() {
+            return None;
+        }
+        let mut groups = Vec::new();
+        let mut last = None;
+        let mut cuts = 0;
+        let mut parts = languages.find(job.language())?.divide(job, &mut |keys| {
+            for key in keys {
+                let group = self.group_of(slot_of(key));
+                if !groups.contains(&group) {
+                    groups.push(Some(group).filter(|group| is_up(*group))?);
+                }
+                cuts += usize::from(last.replace(group).is_some_and(|last| last != group));
+            }
+            (!keys.is_empty()).then_some(0)
+        });
+        let mut part = parts.pop()?;
+        let cuts_min = if part.may_write() {
+            WRITING_CUTS_PER_GROUP * groups.len()
+        } else {
+            READING_CUTS_MIN
+        };
+        (cuts >= cuts_min).then(|| {
+            part.limit_replies(job.replies_bytes_max());
+            (
+                part,
+                if cuts > SHORT_RUN_CUTS_MAX {
+                    Run::Long
+                } else {
+                    Run::Short
+                },
+            )
+        })
+    }
+
     /// Cuts a pipeline before the first operation for another group, and says how the part before the cut is to run.
     /// The client's connection submits the rest when that part is answered, so a pipeline takes effect in order.
     pub fn route(&self, languages: &Languages, job: &mut Job, needs: &Needs) -> Route {
@@ -184,6 +240,13 @@ impl Map {
 }
 
 impl Needs {
+    pub fn of_run(run: Run) -> Self {
+        Self {
+            run: Some(run),
+            ..Self::default()
+        }
+    }
+
     /// Adds what a redirect has asked for. False if that was already known, so that the map must be out of date.
     pub fn add(&mut self, need: Need) -> bool {
         match need {

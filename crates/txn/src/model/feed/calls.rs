@@ -287,6 +287,11 @@ impl BackupPoint {
         })
     }
 
+    /// True if the bucket was whole, and could be split.
+    pub fn has_slot_names(&self) -> bool {
+        Root::decode(&self.root).is_some_and(|root| root.has_slot_names)
+    }
+
     /// How many keys the bucket had.
     pub fn keys(&self) -> u64 {
         Root::decode(&self.root).map_or(0, |root| root.keys)
@@ -318,7 +323,7 @@ impl Moment {
             wall_ms: mark.wall_ms,
             flushes: root.flushes,
             expiry_held_until_ms: root.expiry_held_until_ms,
-            is_split: layout.is_some(),
+            has_slots: layout.is_some() || root.has_slot_names,
             layout: layout.unwrap_or_else(|| Layout::of_unsplit(&root, mark.time_ms)),
         })
     }
@@ -356,6 +361,16 @@ impl Opening {
             start: revision,
         };
         Self { revision, checkpoint }
+    }
+
+    /// Reads the replies to [`Call::Watch`]. If the bucket has been split meanwhile, a watch from an earlier revision
+    /// must ask for its checkpoint.
+    pub fn of_watch(replies: &Replies) -> Result<Self, Refusal> {
+        let mut opening = Self::at(BackupPoint::of(replies)?.revision);
+        if BackupPoint::layout_of(replies)?.is_some() {
+            opening.checkpoint.since = opening.revision;
+        }
+        Ok(opening)
     }
 
     /// Reads the replies to [`Call::Open`].

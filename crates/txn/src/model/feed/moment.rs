@@ -13,7 +13,7 @@ pub struct Moment {
     pub wall_ms: u64,
     pub(crate) flushes: u64,
     pub(crate) expiry_held_until_ms: u64,
-    pub(crate) is_split: bool,
+    pub(crate) has_slots: bool,
     pub(crate) layout: Layout,
 }
 
@@ -42,7 +42,7 @@ impl Layout {
             slots: SlotRange::ALL,
             time_ms: running_ms.saturating_add(root.outages.total_ms()),
             running_ms,
-            calendar_shift_ms: None,
+            calendar_shift_ms: root.calendar_shift_ms,
         };
         Self {
             salt: root.salt,

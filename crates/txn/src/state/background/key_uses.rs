@@ -23,7 +23,9 @@ pub(crate) struct KeyUses {
     pub sample_from: Name,
     /// Where the next sample of the expiry index begins.
     pub expiries_from: Name,
-    /// The best victims that samples of the expiry index have found. A key may since have been used or deleted.
+    /// Some key with a tag was seen in a bucket with slots.
+    pub has_tags: bool,
+    /// The best victims that samples have found. A key may since have been used or deleted.
     pub pool: BTreeSet<(Rank, Bytes)>,
 }
 

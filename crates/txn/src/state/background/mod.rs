@@ -4,5 +4,7 @@ pub(crate) mod backlog;
 pub(crate) mod counts;
 pub(crate) mod failures;
 pub(crate) mod key_uses;
+pub(crate) mod strays;
 pub(crate) mod sweep;
 pub(crate) mod trims;
+pub(crate) mod workload;

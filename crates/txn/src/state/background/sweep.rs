@@ -22,15 +22,15 @@ pub(crate) struct SweepCursors {
     pub expiries_added: u32,
     pub answers_due_ms: u64,
     pub answers_from: Bytes,
-    /// In a split bucket: no cleanup task (a stored reminder to delete unused records) lies below this name, and none
-    /// at all if it is `None`.
+    /// In a bucket with slots: no cleanup task (a stored reminder to delete unused records) lies below this name, and
+    /// none at all if it is `None`.
     pub cleanups_from: Option<Name>,
     /// The cleanup tasks whose records could not be read. The sweep has continued behind them.
     pub skipped_cleanups: BTreeSet<Name>,
-    /// In an unsplit bucket: the cleanup tasks below this number are done or skipped.
+    /// In a bucket without slots: the cleanup tasks below this number are done or skipped.
     pub cleanups_passed: u64,
-    /// In a split bucket: the oldest flushed generation (the keys that one flush has deleted) has nothing below this
-    /// name.
+    /// In a bucket with slots: the oldest flushed generation (the keys that one flush has deleted) has nothing below
+    /// this name.
     pub flushed_from: Name,
 }
 
@@ -65,7 +65,8 @@ impl SweepCursors {
         self.cleanups_from = Some(self.cleanups_from.as_ref().map_or(name, |from| from.min(name)).clone());
     }
 
-    /// The number of the next cleanup task of an unsplit bucket. The stored count `swept` stops at a skipped one.
+    /// The number of the next cleanup task of a bucket without slots. The stored count `swept` stops at a skipped
+    /// one.
     pub(crate) fn next_cleanup(&self, swept: u64) -> u64 {
         if self.skipped_cleanups.is_empty() {
             swept

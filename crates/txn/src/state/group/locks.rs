@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 
 use crate::model::slots::{SLOTS, SlotRange, SlotSet};
+use crate::mutants::{Mutant, active};
 use crate::protocol::locks::{GroupNumber, LOCK_TIMEOUT_MS, LOCK_TIMEOUT_MS_MAX, LockMode, LockRequest, TxnId};
 use crate::state::group::claims::{Claim, Claims};
 
@@ -132,7 +133,13 @@ impl LockTable {
             };
             let ahead = self.waiting.iter().filter(is_ahead);
             let mut against = ahead.filter(|other| mode == LockMode::Exclusive || other.mode == LockMode::Exclusive);
-            let barred = slots.iter().find(|slot| self.bars(*slot, mode));
+            // A writer that takes no lock is in no queue, so overlapping readers could keep it waiting for ever.
+            let is_awaited = |slot: u16| {
+                self.bars(slot, LockMode::Exclusive)
+                    && self.awaited.contains(&slot)
+                    && !active(Mutant::ReadersStarveWriter)
+            };
+            let barred = slots.iter().find(|slot| self.bars(*slot, mode) || is_awaited(*slot));
             barred.or_else(|| against.find_map(|other| slots.first_shared(&other.slots)))
         };
         if index.is_none() && self.len() >= LOCKS_MAX {
@@ -179,7 +186,9 @@ impl LockTable {
                     holders.saturating_sub(1)
                 }
             });
-            self.wake(&lock.slots, signals);
+            let holders = &self.holders;
+            let is_free = |slot: &u16| lock.slots.around(*slot).is_some() && holders[usize::from(*slot)] == 0;
+            signals.extend(self.awaited.extract_if(.., is_free).map(signal));
         } else if let Some(index) = self.waiting.iter().position(|waiting| waiting.txn == txn) {
             let slots = self.waiting.remove(index).slots;
             self.wake(&slots, signals);

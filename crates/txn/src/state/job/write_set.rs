@@ -7,6 +7,7 @@ use crate::model::head::Head;
 use crate::model::job::Job;
 use crate::model::names::Name;
 use crate::model::root::Root;
+use crate::model::slots::SlotRange;
 use crate::state::job::access_checks::AccessChecks;
 use crate::state::job::feed_buffer::FeedBuffer;
 use crate::state::job::last_page::LastPage;
@@ -56,6 +57,10 @@ pub(crate) struct WriteSet {
     /// How many random numbers the job has drawn from its seed.
     pub draws: u64,
     pub access: AccessChecks,
+    /// In a sampled job: the smallest range that has all slots which it has used.
+    pub sampled_slots: Option<SlotRange>,
+    /// The job ends with its running operation, because other jobs wait for its locks.
+    pub is_last_operation: bool,
     /// The answer may be sent before the writes are committed. This and `jobs` are passed on in [`Done`](crate::Done).
     pub is_provisional: bool,
     /// Jobs that the sweep asks its node to run, because they may need other groups.

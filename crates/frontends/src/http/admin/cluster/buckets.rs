@@ -7,13 +7,12 @@ use std::fmt::Display;
 use http::header::{HeaderName, IF_MATCH, IF_NONE_MATCH};
 use serde_json::Value;
 use torc_core::access::TABLE_PREFIX;
-use torc_core::base::features;
 use torc_core::base::id::BucketId;
 use torc_core::base::limits::{DATABASES_MAX, SCRIPT_SECONDS};
 use torc_core::cluster::ring::Wanted;
 use torc_core::cluster::{Cluster, Command, Flaw, UPGRADE_MARKER, Upgrade};
 use torc_core::model::bucket::{
-    Api, Bucket, Conflict, Databases, Durability, Eviction, Mode, PipelineOrder, Quota, Size, StorageClass,
+    Api, Bucket, Conflict, Databases, Durability, Eviction, Mode, PipelineOrder, Quota, Size, Splitting, StorageClass,
     TABLES_BUCKET, TABLES_BUCKET_ID, TtlFor,
 };
 use torc_core::model::quorum::QuorumSize;
@@ -127,10 +126,6 @@ impl BucketChange {
     fn to_create_or_adjust(&self, cluster: &Cluster) -> Result<Command, Problem> {
         let name = &self.name;
         let settings = &self.settings;
-        // A leader of 0.5.0 would drop the command without an answer.
-        if settings.strict == Some(true) && !cluster.has_feature(features::RELEASE_0_6) {
-            return Err(Problem::bad_request(Flaw::StrictNotUpgraded.to_string()));
-        }
         if self.from.is_some() && settings.api != Some(BucketApi::Etcd) {
             return Err(Problem::bad_request("'from' needs the 'api' etcd; leave it out"));
         }
@@ -148,7 +143,7 @@ impl BucketChange {
             )),
             Some(old) => {
                 let wanted = cluster.wanted_by(old.id).cloned().unwrap_or(Wanted::Copies(old.n));
-                Ok(cluster.to_adjust(self.settings.over(old)?, self.settings.wanted(wanted)?))
+                Ok(cluster.to_adjust(self.settings.over(old, cluster)?, self.settings.wanted(wanted)?))
             }
             // The bucket is predefined, but not created until its first use, so its predefined settings are the
             // defaults.
@@ -192,7 +187,18 @@ impl BucketSettings {
 
     /// A bucket to create, with these settings in place of the defaults.
     fn new_bucket(&self, defaults: &Bucket, cluster: &Cluster) -> Result<Bucket, Problem> {
-        let mut bucket = self.over(defaults)?;
+        let splitting = Splitting::AsSet;
+        let mut bucket = self.over(
+            &Bucket {
+                splitting,
+                ..defaults.clone()
+            },
+            cluster,
+        )?;
+        cluster.let_split(&mut bucket);
+        if self.groups == Some(0) && bucket.splitting == Splitting::Auto {
+            bucket.splitting = Splitting::Never;
+        }
         // An import sends what GET has shown of a bucket, which has both counts and leaves out the `ttl_for` values.
         let is_as_shown = self.n.is_some() && self.n_wanted.is_some();
         if self.ttl_for.is_none() && !is_as_shown {
@@ -202,7 +208,7 @@ impl BucketSettings {
     }
 
     /// The bucket `old` with these settings applied.
-    fn over(&self, old: &Bucket) -> Result<Bucket, Problem> {
+    fn over(&self, old: &Bucket, cluster: &Cluster) -> Result<Bucket, Problem> {
         let modes = [
             (BucketMode::Available, Mode::Available),
             (BucketMode::Consistent, Mode::Consistent),
@@ -237,7 +243,12 @@ impl BucketSettings {
             .map_or(Some(old.size.eviction), Eviction::named);
         let eviction = eviction
             .ok_or_else(|| Problem::bad_request(format!("'eviction' can be {}", Eviction::NAMES.join(", "))))?;
-        Ok(Bucket {
+        let (groups, splitting) = match self.groups {
+            Some(0) if old.has_slots() => (old.groups, Splitting::Never),
+            None | Some(0) => (old.groups, old.splitting),
+            Some(groups) => (groups, Splitting::AsSet),
+        };
+        let bucket = Bucket {
             mode: choice("mode", &self.mode, modes, old.mode)?,
             api: choice("api", &self.api, apis, old.api)?,
             r: quorum("r", &self.r, old.r)?,
@@ -258,10 +269,14 @@ impl BucketSettings {
                 eviction,
             },
             requests_max: self.requests_max.unwrap_or(old.requests_max),
-            groups: self.groups.unwrap_or(old.groups),
+            groups,
+            splitting,
             pipeline_order: choice("pipeline_order", &self.pipeline_order, orders, old.pipeline_order)?,
             ..old.clone()
-        })
+        };
+        // A leader of 0.5.0 would drop the command without an answer.
+        (cluster.check_release(&bucket)).map_err(|flaw| Problem::bad_request(flaw.to_string()))?;
+        Ok(bucket)
     }
 
     /// The replication that these settings ask for, given the current one.

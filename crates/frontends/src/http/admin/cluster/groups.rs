@@ -196,7 +196,7 @@ mod tests {
             waiters: 0,
             proposals: 0,
             bytes: None,
-            oversize: None,
+            overgrown: None,
             awaits_reconciling: false,
             locks: 0,
         };

@@ -1,0 +1,230 @@
+//! Scenarios of a consistent bucket without settings, which splits by itself where that pays.
+
+use std::collections::BTreeSet;
+
+use torc_core::base::id::RequestId;
+use torc_core::cluster::group_view::{Guarantee, SplitObstacle};
+use torc_core::cluster::ring::Wanted;
+use torc_core::gossip::member::Usage;
+use torc_core::model::bucket::{Bucket, Splitting};
+use torc_core::model::command::{Call, Command, Options};
+use torc_core::node::Node;
+use torc_redis::{JobBuilder, Reply};
+use torc_txn::feed;
+use torc_txn::slots::slot_of;
+
+use crate::scenarios::fixture::Fixture;
+use crate::scenarios::split_bucket::{NODES, STRONG};
+use crate::setup::releases::ReleasePlan;
+
+impl Fixture {
+    fn with_default_bucket(seed: u64) -> Self {
+        let mut bucket = Bucket::consistent(STRONG, "strong");
+        bucket.let_split();
+        Self::with_setup(seed, NODES, bucket, |setup| {
+            setup.partitions = 16;
+            setup.releases = ReleasePlan::PRESENT;
+        })
+    }
+
+    fn nodes_mut(&mut self) -> impl Iterator<Item = &mut Node> {
+        self.world.hosts.iter_mut().filter_map(|host| host.node.as_mut())
+    }
+
+    fn group_count(&self) -> usize {
+        let groups = self.cluster().groups_of(STRONG);
+        groups.filter(|(_, group)| group.is_serving).count().max(1)
+    }
+
+    fn ask_for_groups(&mut self, groups: u16) {
+        let bucket = Bucket {
+            groups,
+            splitting: Splitting::AsSet,
+            ..Bucket::consistent(STRONG, "strong")
+        };
+        let command = self.cluster().to_adjust(bucket, Wanted::Copies(3));
+        self.decide(|_| command);
+    }
+
+    fn send_job(&mut self, host: usize, job: torc_txn::Job) -> RequestId {
+        let call = Call {
+            bucket: STRONG,
+            job,
+            wait_ms: 0,
+            options: Options::default(),
+        };
+        self.world.request(host, Command::Call(call)).expect("the host runs")
+    }
+
+    /// Sends ten reads a tenth of a second, each of one slot. The leaders are as busy as their groups' shares of these
+    /// make them, and no node is less busy than `least_percent`. Returns how many of the reads each host has led.
+    fn read_for(&mut self, seconds: u64, least_percent: u8) -> [usize; NODES] {
+        let mut led = [0; NODES];
+        for tick in 0..10 * seconds {
+            let leaders = self.leaders();
+            for number in 10 * tick..10 * (tick + 1) {
+                let key = format!("{{{number}}}");
+                let slot = slot_of(key.as_bytes());
+                let mut owners = leaders
+                    .iter()
+                    .filter(|(_, view)| view.slots.is_none_or(|it| it.contains(slot)));
+                let Some(&(leader, _)) = owners.next() else { continue };
+                self.send_line(leader, &format!("MGET {key}a {key}b {key}c"));
+                led[leader] += 1;
+            }
+            let all = led.iter().sum::<usize>().max(1);
+            for (node, led) in self.nodes_mut().zip(led) {
+                node.set_usage(Usage {
+                    busy_percent: ((200 * led / all).min(100) as u8).max(least_percent),
+                    free_bytes: 1 << 30,
+                    ..Usage::default()
+                });
+            }
+            self.pass_ms(100);
+        }
+        led
+    }
+}
+
+/// A bucket outgrows its group. It splits unless its clients rely on one group, and then its leader says why.
+pub(crate) fn a_bucket_that_a_split_would_hurt_stays_whole(seed: u64) {
+    let mut fixture = Fixture::with_default_bucket(seed);
+    for number in 0..20 {
+        fixture.run_line(0, &format!("SET key{number} {number:0100}"));
+    }
+    let guarantee = match seed % 6 {
+        1 => {
+            fixture.run_line(1, "TORC.LOCK lock 1000 owner");
+            Some(Guarantee::Tokens)
+        }
+        2 => {
+            fixture.send_job(1, feed::Call::Watch { kept_ms: 1_000 }.job());
+            Some(Guarantee::Watch)
+        }
+        3 => {
+            fixture.run_line(1, "RPUSH a element");
+            fixture.run_line(1, "RENAME a b");
+            Some(Guarantee::Rename)
+        }
+        _ => None,
+    };
+    let has_crossed = seed % 6 == 5;
+    for _ in 0..if has_crossed { 1_500 } else { 0 } {
+        fixture.send_line(0, "MSET a 1 b 1");
+        fixture.pass_ms(2);
+    }
+    // The next leader has seen none of that.
+    fixture.pass_ms(1_000);
+    let (leader, _) = fixture.leaders().remove(0);
+    fixture.kill(leader);
+    fixture.start(leader);
+    fixture.nodes_mut().for_each(|node| node.set_group_bytes_max(2_000));
+    fixture.pass_ms(5_000);
+    let is_crossing = seed.is_multiple_of(6);
+    for _ in 0..400 {
+        fixture.send_line(0, if is_crossing { "MSET a 1 b 1" } else { "SET a 1" });
+        fixture.pass_ms(100);
+    }
+    let obstacle = guarantee.map(SplitObstacle::Guarantee);
+    let obstacle = obstacle.or((is_crossing || has_crossed).then_some(SplitObstacle::Crossing));
+    let (_, view) = fixture.leaders().remove(0);
+    assert_eq!(view.overgrown.map(|(_, obstacle)| obstacle), obstacle);
+    assert_eq!(view.slots.is_none(), obstacle.is_some());
+    if obstacle.is_some() {
+        fixture.ask_for_groups(1);
+    }
+    fixture.until(|fixture| fixture.group_count() > 1);
+    assert_eq!(fixture.run_line(2, "EXISTS key0 key7 key19"), Reply::Integer(3));
+}
+
+/// One leader has all the work. Its group is split once another node could take some, and again only after a rest.
+pub(crate) fn a_busy_leader_shares_its_work(seed: u64) {
+    let mut fixture = Fixture::with_default_bucket(seed);
+    fixture.run_line(0, "SET key value");
+    fixture.read_for(70, 40);
+    assert_eq!(fixture.group_count(), 1, "no node is idle");
+    fixture.read_for(55, 0);
+    assert_eq!(fixture.group_count(), 1, "a minute has not passed");
+    fixture.read_for(20, 0);
+    assert_eq!(fixture.group_count(), 2);
+    let led = fixture.read_for(130, 0);
+    assert_eq!(fixture.group_count(), 2, "the bucket rests");
+    let all = led.iter().sum::<usize>();
+    assert!(led.iter().all(|led| 100 * led < 65 * all), "{led:?}");
+}
+
+/// A long list that was renamed to another slot is appended to and renamed again, all through the first split.
+pub(crate) fn a_renamed_list_is_written_while_it_moves(seed: u64) {
+    let mut fixture = Fixture::with_default_bucket(seed);
+    fixture
+        .world
+        .hosts
+        .iter_mut()
+        .for_each(|host| host.disk.page_records_max = 2);
+    let mut names = ["b", "a"];
+    let element = |number: usize| format!("{number:0300}");
+    for number in 0..60 {
+        fixture.run_line(0, &format!("RPUSH a {}", element(number)));
+        fixture.run_line(0, &format!("SET key{number} value"));
+    }
+    fixture.run_line(0, "RENAME a b");
+    fixture.ask_for_groups(2);
+    let mut length = 60;
+    let mut has_renamed = false;
+    while fixture.group_count() == 1 {
+        assert!(length < 5_000, "the split does not end");
+        fixture.run_line(0, &format!("RPUSH {} {}", names[0], element(length)));
+        length += 1;
+        // The child is founded once the list has moved, and the copy of the slots has begun.
+        if !has_renamed
+            && fixture
+                .cluster()
+                .splits()
+                .any(|(_, child, _)| fixture.cluster().descriptor(child).is_some())
+        {
+            fixture.run_line(0, "RENAME b a");
+            names.reverse();
+            has_renamed = true;
+        }
+    }
+    fixture
+        .world
+        .hosts
+        .iter_mut()
+        .for_each(|host| host.disk.page_records_max = u32::MAX);
+    fixture.pass_ms(10_000);
+    let due = (0..length).map(|number| Reply::Bulk(element(number).into()));
+    assert!(fixture.run_line(1, &format!("LRANGE {} 0 -1", names[0])) == Reply::Array(due.collect()));
+    assert_eq!(
+        fixture.world.hosts[1]
+            .node
+            .as_ref()
+            .map(|node| node.stats().transactions),
+        Some(0)
+    );
+}
+
+/// Pipelines of reads, each of which runs as a transaction, overlap so that some always has a lock on the writer's key.
+pub(crate) fn pipelined_readers_let_a_writer_through(seed: u64) {
+    let mut fixture = Fixture::with_default_bucket(seed);
+    fixture.run_line(0, "MSET a 1 b 1");
+    fixture.ask_for_groups(2);
+    fixture.until(|fixture| fixture.group_count() == 2);
+    fixture.pass_ms(5_000);
+    let mut reads = JobBuilder::pipeline();
+    ["a", "b"]
+        .repeat(60)
+        .into_iter()
+        .for_each(|key| reads.push(["GET", key]));
+    let reads = reads.finish();
+    let mut writes = BTreeSet::new();
+    for ms in 0..150 {
+        (0..NODES).for_each(|host| _ = fixture.send_job(host, reads.clone()));
+        if ms == 20 {
+            writes.extend(["SET a 2", "SET b 2"].map(|line| fixture.send_line(0, line)));
+        }
+        fixture.pass_ms(1);
+    }
+    assert!(fixture.node(0).stats().transactions > 100);
+    assert!(writes.into_iter().all(|write| fixture.reply_to(write).is_some()));
+}
