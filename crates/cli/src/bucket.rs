@@ -162,7 +162,8 @@ impl Settings {
 }
 
 const FIRST_SPLIT: &str = "Once the bucket has several groups, only keys with a common {tag} have comparable fencing \
-    tokens, and keep their order in a watch. Work across groups is slower, and RENAME to another slot copies the value.";
+    tokens, and keep their order in a watch. Work across groups is slower, and RENAME to another slot copies the \
+    value.";
 
 fn groups(text: &str) -> Result<u16, String> {
     let count = match text {

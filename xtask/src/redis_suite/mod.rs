@@ -91,12 +91,12 @@ pub fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
     let mut complaints = Vec::new();
     for unit in units {
         let run = || drive::unit(&source, &folder, unit, &address, &expectations.skipped(unit));
-        let report = match cluster.as_ref().filter(|_| options.split_midway) {
-            Some(cluster) => {
+        let report = match &cluster {
+            Some(cluster) if options.split_midway => {
                 cluster.make_whole(BUCKET)?;
                 cluster.split_during(BUCKET, SPLIT_PAUSE, run)?
             }
-            None => run()?,
+            _ => run()?,
         };
         for failure in &report.setup_failures {
             println!("  {unit}: preparation failed: {failure}");

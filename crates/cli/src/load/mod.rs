@@ -321,13 +321,14 @@ impl Bucket {
             );
             return Err(Failure::local("wrong_mode", text));
         }
+        let evicts = settings.eviction.as_ref().is_some_and(|policy| policy != "noeviction");
         Ok(Self {
             name: name.to_owned(),
             has_siblings,
             is_consistent,
             has_slots: settings.has_slots(),
             value_bytes_max: settings.value_bytes_max as usize,
-            bytes_max: (settings.bytes_max).filter(|_| settings.eviction.is_none_or(|policy| policy == "noeviction")),
+            bytes_max: if evicts { None } else { settings.bytes_max },
             w: args.w.clone(),
             default_w: settings.w,
         })
@@ -452,7 +453,8 @@ impl Input<'_> {
             return Ok(());
         }
         let why = format!(
-            "the rows have {bytes} bytes, and the bucket may have {bytes_max}; `torc bucket set --bytes-max` raises that"
+            "the rows have {bytes} bytes, and the bucket may have {bytes_max}; `torc bucket set --bytes-max` raises \
+             that"
         );
         Err(Failure::local("too_large", why))
     }

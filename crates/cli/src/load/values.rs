@@ -94,7 +94,8 @@ pub(super) fn try_without_writing(bucket: &Bucket, is_for_hashes: bool, session:
     put["if_match"] = format!("\"{}\"", i64::MAX).into();
     let batch = match bucket.is_consistent {
         // The Redis port, which takes the hashes, has no use for a quorum in a consistent bucket.
-        true => json!({"operations": [put], "w": bucket.w.as_ref().filter(|_| !is_for_hashes)}),
+        true if is_for_hashes => json!({"operations": [put], "w": null}),
+        true => json!({"operations": [put], "w": bucket.w}),
         false => json!({"operations": [put, get], "r": bucket.w.as_ref().unwrap_or(&bucket.default_w)}),
     };
     let answer = session.with_retries(|session| session.send(Intent::Read, Method::POST, BATCH, &[], &batch))?;

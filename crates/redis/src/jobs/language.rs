@@ -14,7 +14,7 @@ use crate::dispatch;
 use crate::execution::command_reader::CommandReader;
 use crate::execution::tx::Tx;
 use crate::interpreter::Interpreter;
-use crate::jobs::encoding::{self, RedisJob};
+use crate::jobs::encoding::{self, JobBuilder, RedisJob};
 use crate::memcached::delayed_flush;
 use crate::notifications::notify;
 use crate::protocol::caller::Caller;
@@ -105,7 +105,11 @@ impl Language for Redis {
         });
         let redis = self.clone();
         let flush = SweepTask::new("delayed flush", async move |tx| {
-            delayed_flush::sweep(&redis.tx(tx.clone())).await?;
+            if let Some(command) = delayed_flush::sweep(&redis.tx(tx.clone())).await? {
+                let mut job = JobBuilder::pipeline();
+                job.push(command);
+                tx.run_apart(job.finish());
+            }
             Ok(SweepProgress::Done)
         });
         let field_expiry = SweepTask::new("expiry of hash fields", async move |tx| {

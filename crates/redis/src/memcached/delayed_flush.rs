@@ -13,7 +13,6 @@ use torc_txn::codec::{Reader, put_number};
 use torc_txn::names::{Name, lasting};
 
 use crate::execution::tx::Tx;
-use crate::jobs::encoding::JobBuilder;
 use crate::protocol::error::{Error, Result};
 
 /// The line of a write that does nothing but what every write begins with: [`flush_if_due`].
@@ -69,20 +68,20 @@ pub(super) async fn flush_if_due(tx: &Tx) -> Result<()> {
     Ok(())
 }
 
-/// The sweep's task. In a split bucket a flush needs all groups, so the first group's node runs it as a job.
-pub(crate) async fn sweep(tx: &Tx) -> Result<()> {
+/// The sweep's task. In a split bucket a flush needs all groups, so the first group returns a command, which its
+/// node runs as a job of its own.
+pub(crate) async fn sweep(tx: &Tx) -> Result<Option<[&'static [u8]; 3]>> {
     if !tx.is_split() {
-        return flush_if_due(tx).await;
+        flush_if_due(tx).await?;
+        return Ok(None);
     }
     let known = tx.memo::<Known>();
     let now_ms = tx.context().time_ms;
     if tx.slots().first == 0 && known.asks_at_ms.get() <= now_ms && due(tx).await?.is_some() {
         known.asks_at_ms.set(now_ms + ASK_EVERY_MS);
-        let mut job = JobBuilder::pipeline();
-        job.push([&b"TORC.MCWRITE"[..], FLUSH_IF_DUE, b""]);
-        tx.run_apart(job.finish());
+        return Ok(Some([b"TORC.MCWRITE", FLUSH_IF_DUE, b""]));
     }
-    Ok(())
+    Ok(None)
 }
 
 async fn due(tx: &Tx) -> Result<Option<Due>> {

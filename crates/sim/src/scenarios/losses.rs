@@ -189,8 +189,8 @@ pub(crate) fn a_lost_record_is_transferred(seed: u64) {
     assert_eq!(fixture.run_line(2, "GET lost"), Reply::Nil);
 }
 
-/// A block of a consistent bucket is corrupt at all voters. After the rescue its key gives an error whoever leads, and a
-/// copy of the bucket is partial.
+/// A block of a consistent bucket is corrupt at all voters. After the rescue its key gives an error whoever leads, and
+/// a copy of the bucket is partial.
 pub(crate) fn a_group_is_rescued_without_a_block(seed: u64) {
     let bucket = Bucket {
         groups: (seed % 2) as u16,

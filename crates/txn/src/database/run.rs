@@ -97,9 +97,10 @@ pub(crate) async fn open(tx: &Tx) -> Result<()> {
 fn first_root(tx: &Tx) -> Root {
     let salt_of_slots = tx.state().salt_of_slots;
     let mut root = Root {
-        salt: salt_of_slots
-            .filter(|_| !active(Mutant::FirstSplitChangesSalt))
-            .unwrap_or_else(|| tx.random()),
+        salt: match salt_of_slots {
+            Some(salt) if !active(Mutant::FirstSplitChangesSalt) => salt,
+            _ => tx.random(),
+        },
         has_slot_names: salt_of_slots.is_some(),
         bytes: salt_of_slots.map(|_| 0),
         ..Root::default()

@@ -55,10 +55,10 @@ impl Database {
     pub fn guarantee_in_use(&self) -> Option<Guarantee> {
         let state = self.tx.state();
         let is_used = |guarantee: &Guarantee| state.root.guarantees & *guarantee as u8 != 0;
-        Guarantee::ALL
-            .into_iter()
-            .find(is_used)
-            .filter(|_| state.scope.has_all_slots())
+        if !state.scope.has_all_slots() {
+            return None;
+        }
+        Guarantee::ALL.into_iter().find(is_used)
     }
 
     /// True if this or an earlier leader has found that the group's first split would slow too much of its work.

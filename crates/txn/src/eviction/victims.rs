@@ -1,8 +1,6 @@
-//! Chooses the keys to evict.
-//!
-//! Heads, the keys' main records, are stored in the order of their hashes, so the next few are a fair sample. The
-//! policy picks the victims from that sample. A key's revision tells when it was written. Reads are known only to the
-//! leader, and only for recently used keys.
+//! Chooses the keys to evict. Heads, the keys' main records, are stored in the order of their hashes, so the next few
+//! are a fair sample. The policy picks the victims from that sample. A key's revision tells when it was written. Reads
+//! are known only to the leader, and only for recently used keys.
 //!
 //! If few keys have a ttl, such a sample leaves a volatile policy no choice, so it also samples the expiry index. There
 //! similar keys lie together, and a sample may have only busy ones. So a *pool* keeps the best victims of all samples.

@@ -42,8 +42,8 @@ pub(crate) struct Root {
     /// In version 2, `feed` and `restored` are stored before the two fields above.
     pub feed: Feed,
     pub restored: Restored,
-    /// In a bucket with slots: added to the group's time, modulo 2^64, it gives the [steady date](crate::SteadyDate). It is
-    /// stored in version 4, after the date of the feed.
+    /// In a bucket with slots: added to the group's time, modulo 2^64, it gives the [steady date](crate::SteadyDate).
+    /// It is stored in version 4, after the date of the feed.
     pub calendar_shift_ms: Option<u64>,
     /// It is stored in version 5, followed by a flag that says whether `calendar_shift_ms` is there.
     pub outages: Outages,

@@ -140,8 +140,8 @@ pub(crate) fn begin(state: &mut State, first: u16) -> Reply {
     if state.root.has_strays && !state.has_lost_split() && !active(Mutant::SplitLeavesStrays) {
         return Reply::Busy;
     }
-    // While the bucket was unsplit, it wrote its schemas or libraries without a *stamp*: the revision of the last change
-    // of the records that all groups share. Reconciling after a rescue needs one.
+    // While the bucket was unsplit, it wrote its schemas or libraries without a *stamp*: the revision of the last
+    // change of the records that all groups share. Reconciling after a rescue needs one.
     if (state.context.may_split || state.root.has_slot_names) && own == SlotRange::ALL && !state.is_unaligned() {
         state.stamp();
     }

@@ -11,7 +11,7 @@ use crate::protocol::effects::Effects;
 use crate::protocol::requests::{Reply, Request};
 use crate::tests::groups::{ask, lock};
 
-fn commit(group: &mut crate::Memory, effects: Effects) -> Reply {
+fn commit(group: &mut crate::database::memory::Memory, effects: Effects) -> Reply {
     let held = lock(group, SlotRange::ALL);
     let others = Vec::new();
     ask(group, Request::Decide { held, others, effects })

@@ -217,7 +217,9 @@ impl Candidate<'_> {
         let has_size_limit = self.bucket.size.bytes_max > 0;
         if self.bucket.groups == 0 {
             return wanted.map_or_else(|| check(SLOTS / 2), Ok).map(|_| Step::AllowSplits);
-        } else if let Some(cut) = wanted.filter(|_| !has_size_limit) {
+        } else if let Some(cut) = wanted
+            && !has_size_limit
+        {
             return Ok(Step::Cut(cut));
         }
         let Some(measured) = &self.led.measured else {

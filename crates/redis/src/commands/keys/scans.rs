@@ -183,9 +183,9 @@ async fn randomkey(tx: &Tx, _: &[Bytes]) -> Result<Reply> {
     let place = tx.random() % PLACES;
     let mut found = keys_from(tx, place).await?;
     // The keys of one tag lie together, so nearly every place leads to the first ones of them.
-    if let Some(Reply::Bulk(key)) = found
-        .last()
-        .filter(|_| tx.has_slots() && found.len() >= RANDOM_AMONG as usize)
+    if let Some(Reply::Bulk(key)) = found.last()
+        && tx.has_slots()
+        && found.len() >= RANDOM_AMONG as usize
     {
         let slot = slot_of(key);
         if key.contains(&b'{') {

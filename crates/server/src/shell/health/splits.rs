@@ -88,8 +88,8 @@ fn overgrown(strain: Strain, obstacle: SplitObstacle) -> (&'static Kind, String)
             declined("it has renamed a collection to another slot, which would need a copy, and fail for a large one")
         }
         SplitObstacle::Crossing => declined(
-            "over 5 % of its work is in scripts, transactions, pipelines or commands that would span groups, and be far \
-             slower",
+            "over 5 % of its work is in scripts, transactions, pipelines or commands that would span groups, and be \
+             far slower",
         ),
         SplitObstacle::LongScripts => declined("it has a script_seconds_max, which does not hold across groups"),
         SplitObstacle::NoSlots => {

@@ -143,7 +143,8 @@ fn a_queue_without_a_tag_does_not_split_and_one_with_a_tag_does() {
     };
     add_jobs("bull:mail:", 2_000);
     outgrow(&mut cluster[0].database(1));
-    let seen = come(leader(&cluster), &[&table::SPLIT_DECLINED]);
+    let node = leader(&cluster);
+    let seen = come(node, &[&table::SPLIT_DECLINED]);
     assert!(
         seen.cause(0).contains("% of its work is in scripts"),
         "{}",
@@ -153,6 +154,7 @@ fn a_queue_without_a_tag_does_not_split_and_one_with_a_tag_does() {
         add_jobs("bull:{mail}:", 1_000);
         cluster[0].groups().len() > 1
     });
+    seen.go(node);
 }
 
 #[test]
@@ -161,10 +163,13 @@ fn a_bucket_of_the_previous_release_says_that_it_cannot_split() {
     let cluster = Cluster::of(4, &format!("{SMALL_GROUPS}\nupgrade_hold = true"));
     run(&cluster, "cluster upgrade finalize --yes");
     outgrow(&mut cluster[0].database(1));
-    let seen = come(leader(&cluster), &[&table::BUCKET_CANNOT_SPLIT]);
+    let node = leader(&cluster);
+    let seen = come(node, &[&table::BUCKET_CANNOT_SPLIT]);
     assert!(seen.cause(0).starts_with("bucket 'strong' has "), "{}", seen.cause(0));
     let refused = torc(&cluster, &["bucket", "set", "strong", "--groups", "2"]);
     assert!(err(&refused).contains("torc export"), "{refused:?}");
+    cluster[0].database(1).insist(&[b"FLUSHDB"]);
+    seen.go(node);
 }
 
 #[test]

@@ -174,7 +174,9 @@ impl Workload for Growth {
         let may_be_late = setup.releases != ReleasePlan::PRESENT && setup.faults.contains(&FaultKind::ClockJump);
         if let Some(number) = run.clients.lasting.iter().find(|number| !has(number)) {
             return Violation::new("growth", format!("field {number} has expired early"));
-        } else if let Some(number) = run.clients.brief.iter().find(has).filter(|_| !may_be_late) {
+        } else if let Some(number) = run.clients.brief.iter().find(has)
+            && !may_be_late
+        {
             return Violation::new("expiry", format!("field {number} has not expired"));
         }
         let mut elements = Vec::new();

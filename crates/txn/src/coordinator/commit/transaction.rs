@@ -36,9 +36,9 @@ use crate::state::scope::Scope;
 const RUN_MS_MAX: u64 = 100;
 
 impl CoordinatorTask {
-    /// Runs one operation, or a [run](crate::groups::Run), as a transaction. It may block on empty keys, as `BLPOP` does,
-    /// for `wait_ms`, and is stopped when it has run for `job_ms_max`. `since_ms` is when its client began, by the clock
-    /// of [`Self::advance`]: older jobs go first in the lock queues.
+    /// Runs one operation, or a [run](crate::groups::Run), as a transaction. It may block on empty keys, as `BLPOP`
+    /// does, for `wait_ms`, and is stopped when it has run for `job_ms_max`. `since_ms` is when its client began, by
+    /// the clock of [`Self::advance`]: older jobs go first in the lock queues.
     pub fn transaction(
         map: Rc<Map>,
         context: JobContext,

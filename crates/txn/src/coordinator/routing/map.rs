@@ -49,8 +49,9 @@ pub struct Needs {
     pub(crate) run: Option<Run>,
 }
 
-/// The operations of a pipeline up to its first barrier, as one transaction. A *cut* is a place at which the run changes
-/// its group. If the transaction's only attempt fails, the run is cut there, and takes a round trip for each cut.
+/// The operations of a pipeline up to its first barrier, as one transaction. A *cut* is a place at which the run
+/// changes its group. If the transaction's only attempt fails, the run is cut there, and takes a round trip for each
+/// cut.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Run {
     /// It gives way if a slot is busy.
@@ -159,8 +160,8 @@ impl Map {
         parts.into_iter().zip(jobs).map(part).collect()
     }
 
-    /// The [`Run`] at the start of a pipeline, if a transaction is cheaper than its cuts. It ends before a group that is
-    /// not up.
+    /// The [`Run`] at the start of a pipeline, if a transaction is cheaper than its cuts. It ends before a group that
+    /// is not up.
     pub fn run_in(&self, languages: &Languages, job: &Job, is_up: impl Fn(GroupNumber) -> bool) -> Option<(Job, Run)> {
         if self.groups.len() == 1 || job.requests() == 1 || job.is_transaction() {
             return None;

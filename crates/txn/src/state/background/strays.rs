@@ -37,7 +37,9 @@ impl Strays {
     /// Tracks the writes of a finished job.
     #[inline]
     pub(crate) fn on_writes(&mut self, writes: &[Write]) {
-        if let Some(copy) = self.copy.as_mut().filter(|_| !active(Mutant::StrayCopyMissesWrites)) {
+        if let Some(copy) = &mut self.copy
+            && !active(Mutant::StrayCopyMissesWrites)
+        {
             writes.iter().for_each(|(name, _)| copy.on_write(name));
         }
     }

@@ -6,7 +6,8 @@ use twox_hash::XxHash3_64;
 /// The next job keeps the memory for this many lengths.
 const KEPT_LENGTHS_MAX: usize = 256;
 
-/// The lengths of records, by the hashes of their names. Each job has another seed, so no client can choose a collision.
+/// The lengths of records, by the hashes of their names. Each job has another seed, so no client can choose a
+/// collision.
 #[derive(Default)]
 pub(crate) struct Lengths(HashTable<(u64, usize)>);
 
