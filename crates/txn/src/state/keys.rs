@@ -53,7 +53,17 @@ impl State {
 
     /// Writes a head, or deletes it for `None`.
     pub(crate) fn write_head(&mut self, key: &[u8], record: Option<Bytes>) {
-        let name = self.scratch.copy(&self.root.head_name(key));
+        let last = &self.write_set.last_head_name;
+        let name = if last.get(8..) == Some(key) && names::generation_of(last) == self.root.generation() {
+            debug_assert_eq!(
+                *last,
+                self.root.head_name(key),
+                "the salt has not changed within the job"
+            );
+            self.scratch.copy(last)
+        } else {
+            self.scratch.copy(&self.root.head_name(key))
+        };
         self.write(name, record);
     }
 

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 
+use crate::state::job::work::cost;
 use crate::state::leader::State;
 
 impl State {
@@ -13,6 +14,20 @@ impl State {
             Some(written) => Some(written.cloned()),
             None => self.find_unwritten(name),
         }
+    }
+
+    /// [`Self::find`], for a head, which may just have come from the driver.
+    #[inline]
+    pub(crate) fn find_head(&mut self, name: &[u8]) -> Option<Option<Bytes>> {
+        if let Some(record) = self.write_set.writes.get(name) {
+            return Some(record.cloned());
+        }
+        if let Some((_, record)) = self.write_set.heads.iter().find(|(known, _)| known[..] == *name) {
+            return Some(record.clone());
+        }
+        let record = self.find_unwritten(name)?;
+        self.write_set.work.done += cost(record.as_ref());
+        Some(record)
     }
 
     /// [`Self::find`], for a record that the job has not written.

@@ -298,15 +298,9 @@ impl Tx {
         }
         let mut state = self.state();
         let name = state.root.head_name(key);
-        if let Some(record) = state.write_set.writes.get(&name) {
-            return Some(record.cloned());
-        }
-        if let Some((_, record)) = state.write_set.heads.iter().find(|(known, _)| known[..] == name[..]) {
-            return Some(record.clone());
-        }
-        let record = state.find_unwritten(&name)?;
-        state.write_set.work.done += cost(record.as_ref());
-        Some(record)
+        let record = state.find_head(&name);
+        state.write_set.last_head_name = name;
+        record
     }
 
     async fn load_head(&self, key: &[u8]) -> Option<Bytes> {

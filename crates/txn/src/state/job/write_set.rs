@@ -1,6 +1,7 @@
 //! The write set: all that the running job has written, replied and signalled so far.
 
 use bytes::Bytes;
+use smallvec::SmallVec;
 
 use crate::model::events::{Deleted, KeyEvent};
 use crate::model::head::Head;
@@ -37,6 +38,8 @@ pub(crate) struct WriteSet {
     /// The last two heads (main records of keys) that came from the driver. An operation reads a head again when it
     /// writes it.
     pub heads: [(Name, Option<Bytes>); 2],
+    /// The name of the head that was last looked up. Most operations write that head next, and so hash its key once.
+    pub last_head_name: SmallVec<u8, 64>,
     /// A scan cache: the last page that a nested operation, such as a call of a script, has read forwards.
     pub last_page: LastPage,
     /// The savepoint to which an abort rolls back.
