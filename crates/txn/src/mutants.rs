@@ -171,12 +171,12 @@ planted_bugs! {
     FirstSplitChangesSalt: Run("growth"),
     /// The fields of hashes expire by the group's time until the first split.
     CalendarStartsAtSplit: Run("growth"),
-    /// The first split does not wait until the strays have been moved.
-    SplitLeavesStrays: Run("growth"),
+    /// The first split leaves the strays where they are.
+    SplitLeavesStrays: Scenario("growth::a_renamed_list_is_written_while_it_moves"),
     /// The copy of a stray lacks what is written meanwhile.
     StrayCopyMissesWrites: Scenario("growth::a_renamed_list_is_written_while_it_moves"),
     /// `RENAME` makes a stray while the first split is under way.
-    StrayMadeDuringSplit: Scenario("growth::a_renamed_list_is_written_while_it_moves"),
+    StrayMadeDuringSplit: Scenario("growth::a_list_is_renamed_during_the_first_split"),
     /// A bucket forgets that it has given out fencing tokens, or served a watch.
     GuaranteeUnrecorded: Scenario("growth::a_bucket_that_a_split_would_hurt_stays_whole"),
     /// Only its leader's memory knows that a bucket's work would span groups.

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use torc_core::base::id::RequestId;
-use torc_core::cluster::group_view::{Guarantee, SplitObstacle};
+use torc_core::cluster::group_view::{GroupView, Guarantee, SplitObstacle};
 use torc_core::cluster::ring::Wanted;
 use torc_core::gossip::member::Usage;
 use torc_core::model::bucket::{Bucket, Splitting};
@@ -153,55 +153,68 @@ pub(crate) fn a_busy_leader_shares_its_work(seed: u64) {
     assert!(led.iter().all(|led| 100 * led < 65 * all), "{led:?}");
 }
 
-/// A long list that was renamed to another slot is appended to and renamed again, all through the first split.
-pub(crate) fn a_renamed_list_is_written_while_it_moves(seed: u64) {
-    let mut fixture = Fixture::with_default_bucket(seed);
-    fixture
-        .world
-        .hosts
-        .iter_mut()
-        .for_each(|host| host.disk.page_records_max = 2);
-    let mut names = ["b", "a"];
-    let element = |number: usize| format!("{number:0300}");
-    for number in 0..60 {
-        fixture.run_line(0, &format!("RPUSH a {}", element(number)));
-        fixture.run_line(0, &format!("SET key{number} value"));
+fn element(number: usize) -> String {
+    format!("{number:0100}")
+}
+
+impl Fixture {
+    /// Writes a long list to this key, and as many bytes to other keys. Copies of them will take many steps.
+    fn fill_with_list(&mut self, key: &str) -> Vec<String> {
+        self.set_page_records_max(2);
+        let list = Vec::from_iter((0..1_500).map(element));
+        self.run_line(0, &format!("RPUSH {key} {}", list.join(" ")));
+        for number in 0..40 {
+            self.run_line(0, &format!("SET key{number} {number:04000}"));
+        }
+        list
     }
-    fixture.run_line(0, "RENAME a b");
-    fixture.ask_for_groups(2);
-    let mut length = 60;
-    let mut has_renamed = false;
-    while fixture.group_count() == 1 {
-        assert!(length < 5_000, "the split does not end");
-        fixture.run_line(0, &format!("RPUSH {} {}", names[0], element(length)));
-        length += 1;
-        // The child is founded once the list has moved, and the copy of the slots has begun.
-        if !has_renamed
-            && fixture
-                .cluster()
-                .splits()
-                .any(|(_, child, _)| fixture.cluster().descriptor(child).is_some())
-        {
-            fixture.run_line(0, "RENAME b a");
-            names.reverse();
-            has_renamed = true;
+
+    fn set_page_records_max(&mut self, records: u32) {
+        for host in &mut self.world.hosts {
+            host.disk.page_records_max = records;
         }
     }
-    fixture
-        .world
-        .hosts
-        .iter_mut()
-        .for_each(|host| host.disk.page_records_max = u32::MAX);
-    fixture.pass_ms(10_000);
-    let due = (0..length).map(|number| Reply::Bulk(element(number).into()));
-    assert!(fixture.run_line(1, &format!("LRANGE {} 0 -1", names[0])) == Reply::Array(due.collect()));
-    assert_eq!(
-        fixture.world.hosts[1]
-            .node
-            .as_ref()
-            .map(|node| node.stats().transactions),
-        Some(0)
-    );
+
+    /// Checks that the list is whole, and that one group has all its records.
+    fn check_list(&mut self, key: &str, list: Vec<String>) {
+        self.set_page_records_max(u32::MAX);
+        self.pass_ms(10_000);
+        let transactions = self.node(1).stats().transactions;
+        let due = list.into_iter().map(|element| Reply::Bulk(element.into()));
+        assert!(self.run_line(1, &format!("LRANGE {key} 0 -1")) == Reply::Array(due.collect()));
+        assert_eq!(self.node(1).stats().transactions, transactions);
+    }
+}
+
+/// A long list that was renamed to another slot is changed at both ends, all through the first split.
+pub(crate) fn a_renamed_list_is_written_while_it_moves(seed: u64) {
+    let mut fixture = Fixture::with_default_bucket(seed);
+    let mut list = fixture.fill_with_list("a");
+    fixture.run_line(0, "RENAME a b");
+    fixture.ask_for_groups(2);
+    let mut round = 0;
+    while fixture.group_count() == 1 {
+        assert!(round < 1_500, "the split does not end");
+        let new = element(list.len());
+        fixture.run_line(0, &format!("LSET b {round} {new}"));
+        fixture.run_line(0, &format!("RPUSH b {new}"));
+        list[round] = new.clone();
+        list.push(new);
+        round += 1;
+    }
+    fixture.check_list("b", list);
+}
+
+/// A split that nobody has asked for is copying slots, when a list that was to stay gets a name in one of them.
+pub(crate) fn a_list_is_renamed_during_the_first_split(seed: u64) {
+    let mut fixture = Fixture::with_default_bucket(seed);
+    let list = fixture.fill_with_list("b");
+    fixture.nodes_mut().for_each(|node| node.set_group_bytes_max(300_000));
+    let is_copying = |(_, view): &(usize, GroupView)| view.is_filling && view.proposals > 2 + seed % 4;
+    fixture.until(|fixture| fixture.leaders().iter().any(is_copying));
+    assert_eq!(fixture.run_line(0, "RENAME b x"), Reply::OK);
+    fixture.until(|fixture| fixture.group_count() >= 2);
+    fixture.check_list("x", list);
 }
 
 /// Pipelines of reads, each of which runs as a transaction, overlap so that some always has a lock on the writer's key.

@@ -153,6 +153,7 @@ const SCENARIOS: &[(&str, Scenario)] = named![
     full_disks::disks_fill_in_turn_and_then_together,
     growth::a_bucket_that_a_split_would_hurt_stays_whole,
     growth::a_busy_leader_shares_its_work,
+    growth::a_list_is_renamed_during_the_first_split,
     growth::a_renamed_list_is_written_while_it_moves,
     growth::pipelined_readers_let_a_writer_through,
     idle_groups::a_follower_of_an_idle_group_is_paused,

@@ -136,8 +136,8 @@ pub(crate) fn begin(state: &mut State, first: u16) -> Reply {
             .filter(|last| last.inheritance.slots.first == first)
             .map_or(Reply::Lost, |handover| handed(state, handover));
     }
-    state.strays.are_unwanted = true;
-    if state.root.has_strays && !state.has_lost_split() && !active(Mutant::SplitLeavesStrays) {
+    state.strays.are_unwanted = !active(Mutant::SplitLeavesStrays);
+    if state.root.has_strays && state.strays.are_unwanted && !state.has_lost_split() {
         return Reply::Busy;
     }
     // While the bucket was unsplit, it wrote its schemas or libraries without a *stamp*: the revision of the last

@@ -19,8 +19,7 @@ impl State {
     /// off.
     pub(crate) fn start_steady_calendar(&mut self) {
         let context = self.context;
-        let has_calendar = self.root.has_slots() && !(active(Mutant::CalendarStartsAtSplit) && !self.root.is_split);
-        let serves = has_calendar && self.scope.held_locks().is_none() && !self.awaits_slots();
+        let serves = self.root.has_slots() && self.scope.held_locks().is_none() && !self.awaits_slots();
         if serves && (self.root.has_slot_names || !context.is_wall_clock_skewed) {
             (self.root.calendar_shift_ms).get_or_insert(context.wall_ms.wrapping_sub(context.time_ms));
         }

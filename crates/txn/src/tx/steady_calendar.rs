@@ -6,6 +6,7 @@
 //! order. And the wall-clock times that release 0.3.0 has stored there are valid steady dates too.
 
 use crate::model::slots::slot_of;
+use crate::mutants::{Mutant, active};
 use crate::tx::Tx;
 
 /// A reading of one group's steady calendar.
@@ -29,8 +30,9 @@ impl Tx {
             }
             None => (state.context.time_ms, state.root.calendar_shift_ms?),
         };
+        let is_unshifted = active(Mutant::CalendarStartsAtSplit) && !state.root.is_split;
         Some(SteadyDate {
-            now_ms: time_ms.wrapping_add(shift_ms),
+            now_ms: time_ms.wrapping_add(if is_unshifted { 0 } else { shift_ms }),
             calendar: shift_ms,
         })
     }
