@@ -251,7 +251,10 @@ impl Database {
                 Some(prefix) => [prefix, key].concat().into(),
             }
         };
-        let lacking = table.prefetch(keys.iter().map(|key| name_of(key.as_ref())));
+        let lacking = match key_prefix {
+            None => table.prefetch_heads(state.root.generation(), keys.iter().map(AsRef::as_ref)),
+            Some(_) => table.prefetch(keys.iter().map(|key| name_of(key.as_ref()))),
+        };
         (lacking
             .into_iter()
             .map(|at| Name::copy_from_slice(&name_of(keys[at].as_ref()))))

@@ -10,6 +10,7 @@ use std::rc::Rc;
 use bytes::Bytes;
 use twox_hash::XxHash3_64;
 
+use crate::model::names;
 use crate::state::table::open_entry::Position;
 use crate::state::table::segments::Segments;
 use crate::state::table::slot::{Owner, Slot};
@@ -88,7 +89,16 @@ pub(super) struct Slots {
 
 #[inline]
 fn hash_of(seed: u64, owner: Owner, name: &[u8]) -> u64 {
-    XxHash3_64::oneshot_with_seed(seed ^ u64::from(owner.0), name)
+    match name.get(8..) {
+        Some(key) if names::is_head(name) => hash_of_head(seed, owner, names::generation_of(name), key),
+        _ => XxHash3_64::oneshot_with_seed(seed ^ u64::from(owner.0), name),
+    }
+}
+
+/// The place in a head's name is left out, so that a prefetch need not compute it.
+#[inline]
+fn hash_of_head(seed: u64, owner: Owner, generation: u16, key: &[u8]) -> u64 {
+    XxHash3_64::oneshot_with_seed(seed ^ u64::from(owner.0) ^ (u64::from(generation) << 32), key)
 }
 
 /// Bits of a hash that neither a segment nor a bucket is chosen by.
@@ -140,6 +150,12 @@ impl Slots {
     #[inline]
     pub(super) fn hash(&self, owner: Owner, name: &[u8]) -> u64 {
         hash_of(self.seed, owner, name)
+    }
+
+    /// The [hash](Self::hash) of the name of this key's head.
+    #[inline]
+    pub(super) fn hash_of_head(&self, owner: Owner, generation: u16, key: &[u8]) -> u64 {
+        hash_of_head(self.seed, owner, generation, key)
     }
 
     /// The slot that almost certainly holds the name with this hash. Finding it does not wait for the name's memory.

@@ -82,10 +82,28 @@ impl Table {
     }
 
     /// Brings records into the processor's cache, and returns the positions in `names` of those that the table seems
-    /// to lack. In a short loop the processor overlaps the cache misses of many records, so each step has its own.
+    /// to lack.
     pub(crate) fn prefetch(&self, names: impl Iterator<Item: AsRef<[u8]>>) -> Vec<usize> {
+        self.prefetch_hashed(
+            names
+                .map(|name| self.cache.slots().hash(self.owner, name.as_ref()))
+                .collect(),
+        )
+    }
+
+    /// [`Self::prefetch`], for the heads of these keys.
+    pub(crate) fn prefetch_heads<'a>(&self, generation: u16, keys: impl Iterator<Item = &'a [u8]>) -> Vec<usize> {
         let slots = self.cache.slots();
-        let hashes = Vec::from_iter(names.map(|name| slots.hash(self.owner, name.as_ref())));
+        let hashes = keys
+            .map(|key| slots.hash_of_head(self.owner, generation, key))
+            .collect();
+        drop(slots);
+        self.prefetch_hashed(hashes)
+    }
+
+    /// In a short loop the processor overlaps the cache misses of many records, so each step has its own.
+    fn prefetch_hashed(&self, hashes: Vec<u64>) -> Vec<usize> {
+        let slots = self.cache.slots();
         let found = Vec::from_iter(hashes.into_iter().map(|hash| slots.guess(self.owner, hash)));
         found.iter().flatten().for_each(|slot| slot.prefetch());
         (0..found.len()).filter(|at| found[*at].is_none()).collect()

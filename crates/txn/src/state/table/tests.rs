@@ -194,3 +194,14 @@ fn a_prefetch_tells_which_records_the_table_lacks() {
     let lacking = table.prefetch((0..100).map(name));
     assert!(lacking.into_iter().eq((1..100).step_by(2)));
 }
+
+#[test]
+fn a_prefetch_finds_a_head_by_its_key_and_generation() {
+    let cache = TableCache::default();
+    cache.limit(1 << 20);
+    let table = Table::new(&cache, 1);
+    table.fill(&crate::model::names::head(1, 77, b"a"), Some(b"value"));
+    let keys = || [&b"a"[..], b"b"].into_iter();
+    assert_eq!(table.prefetch_heads(1, keys()), [1]);
+    assert_eq!(table.prefetch_heads(2, keys()), [0, 1]);
+}
