@@ -35,7 +35,9 @@ def files():
             compare(url, with_counts=name != "redis-6")
             if name != "redis-6":
                 same(Plain(URLS[0], 2)("FCALL", "seven", 0), 7)
-            again = json.loads(load("--from", url).stdout)
+            reloaded = load("--from", url)
+            assert reloaded.returncode == 0, (name, reloaded)
+            again = json.loads(reloaded.stdout)
             same((again["records"], again["kept"]), (0, json.loads(loaded.stdout)["records"]))
             flush()
             print(name, loaded.stdout.strip())

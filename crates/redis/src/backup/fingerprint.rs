@@ -64,6 +64,13 @@ fn hash_of(element: &Element, rank: u64) -> u64 {
     let state = &mut hasher;
     std::mem::discriminant(element).hash(state);
     match element {
+        // Redis's PFCOUNT stores its result in the header of a HyperLogLog.
+        Element::String { value, .. }
+            if let Some((&[b'H', b'Y', b'L', b'L', form @ (0 | 1), 0, 0, 0, ..], registers)) =
+                value.split_first_chunk::<16>() =>
+        {
+            (form, registers).hash(state)
+        }
         Element::String { value, .. } => value.hash(state),
         Element::Item(item) => (item, rank).hash(state),
         Element::Field { name, value, .. } => (name, value).hash(state),
@@ -100,6 +107,19 @@ mod tests {
             fingerprinter.add(&piece.placed(number as u64, 0, None)).unwrap()
         };
         pieces.iter().enumerate().flat_map(of_piece).collect()
+    }
+
+    /// A second load was refused once a client had counted a HyperLogLog at the source.
+    #[test]
+    fn the_count_that_a_hyperloglog_has_cached_makes_no_difference() {
+        let of = |header: &str, count: &str, registers: &str| {
+            let piece = Piece::of_string("".into(), [header, count, registers].concat().into());
+            Fingerprinter::default().add(&piece.placed(0, 0, None)).unwrap()
+        };
+        let sparse = "HYLL\x01\0\0\0";
+        assert_eq!(of(sparse, "00000000", "a"), of(sparse, "11111111", "a"));
+        assert_ne!(of(sparse, "00000000", "a"), of(sparse, "00000000", "b"));
+        assert_ne!(of("HYLLtext", "00000000", "a"), of("HYLLtext", "11111111", "a"));
     }
 
     #[test]
