@@ -46,6 +46,8 @@ with server("redis-7") as (url, _):
         if number == COMMANDS // 2:
             kill_leader()
             until(lambda: torc.client("DBSIZE") == real.client("DBSIZE"))
+            # A subscriber that may have missed a message is disconnected.
+            torc = Heard(*URLS)
         command = drawn(draw)
         if (found := torc(command)) != (expected := real(command)):
             differences.append(f"{number}: {command}: found {found}, expected {expected}")

@@ -42,6 +42,7 @@ if __name__ == "__main__":
         summed = chord(square.s(number) for number in range(JOBS))(total.s())
         same(summed.get(PATIENCE_S), sum(number * number for number in range(JOBS)))
         same(chained.get(PATIENCE_S), 1000 * 1000)
-        same(len(app.control.ping(limit=2, timeout=PATIENCE_S)), 2)
+        # The kill may have disconnected the workers' subscriptions, and a ping is lost until they are back.
+        until(lambda: len(app.control.ping(limit=2)) == 2)
         until(lambda: connect(0).exists("celery", "unacked", "unacked_index") == 0)
     check_runs([*range(JOBS), 1000, "total"] + 3 * ["flaky"])

@@ -86,7 +86,8 @@ pub const PLAN: &[Round] = &[
     Round {
         lanes: &[
             &[
-                step("frameworks", &[], frameworks),
+                step("frameworks", &[], |root| frameworks(root, false)),
+                step("frameworks-in-splits", &[], |root| frameworks(root, true)),
                 step("prometheus", FOR_PROCESS_TESTS, test_steps::prometheus),
                 step("s3", FOR_PROCESS_TESTS, test_steps::s3),
                 step("dynamodb-clients", &[], |root| dynamodb::step(root, "clients")),
@@ -109,7 +110,8 @@ pub const PLAN: &[Round] = &[
                     test_steps::run(root, "failing-calls")
                 }),
                 step("judge", &[], judge),
-                step("redis-suite", &[], redis_suite),
+                step("redis-suite", &[], |root| redis_suite(root, false)),
+                step("redis-suite-in-splits", &[], |root| redis_suite(root, true)),
             ],
             // The other lane mostly waits.
             &[
@@ -254,12 +256,12 @@ fn backfill_mutants(root: &Path) -> anyhow::Result<String> {
     Ok(format!("{passed} tests passed"))
 }
 
-fn frameworks(root: &Path) -> anyhow::Result<String> {
-    crate::frameworks::run(root, &Default::default()).map(|()| String::new())
+fn frameworks(root: &Path, split_midway: bool) -> anyhow::Result<String> {
+    crate::frameworks::check(root, split_midway).map(|()| String::new())
 }
 
-fn redis_suite(root: &Path) -> anyhow::Result<String> {
-    crate::redis_suite::check(root).map(|()| String::new())
+fn redis_suite(root: &Path, split_midway: bool) -> anyhow::Result<String> {
+    crate::redis_suite::check(root, split_midway).map(|()| String::new())
 }
 
 /// The tests of the program that judges the histories of `cargo xtask chaos`.

@@ -88,6 +88,17 @@ pub struct Options {
     split_midway: bool,
 }
 
+/// Runs all programs.
+pub fn check(root: &Path, split_midway: bool) -> anyhow::Result<()> {
+    run(
+        root,
+        &Options {
+            split_midway,
+            ..Options::default()
+        },
+    )
+}
+
 pub fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
     let is_wanted = |name: &str| name.to_lowercase().contains(&options.only.to_lowercase());
     let programs: Vec<_> = PROGRAMS.iter().filter(|name| is_wanted(name)).collect();

@@ -48,11 +48,12 @@ pub struct Options {
 }
 
 /// Runs all of the suite on three nodes, and writes no page.
-pub fn check(root: &Path) -> anyhow::Result<()> {
+pub fn check(root: &Path, split_midway: bool) -> anyhow::Result<()> {
     run(
         root,
         &Options {
             no_page: true,
+            split_midway,
             ..Options::default()
         },
     )
