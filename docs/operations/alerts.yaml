@@ -178,7 +178,7 @@ groups:
         labels: { severity: ticket, finding: bucket_cannot_split }
         annotations:
           summary: "a consistent bucket of an earlier release outgrows its nodes, and can't split{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
-          action: "Stop its writers, and copy it into a new bucket with `torc export` and `torc import`. If its disks have room for it, raise group_bytes_max."
+          action: "Make it read-only, and copy it into a new bucket with `torc export` and `torc import`. If its disks have room for it, raise group_bytes_max."
           manual: "docs/guide/split-buckets.md#when-a-bucket-stays-whole"
       - alert: TorcSlotTooLarge
         expr: max by (job, bucket) (torc_finding{finding="slot_too_large"} > 0)

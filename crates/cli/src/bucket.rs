@@ -105,6 +105,9 @@ pub struct Settings {
     /// side by side [new buckets: connection]
     #[arg(long, value_parser = ["connection", "key"])]
     pipeline_order: Option<String>,
+    /// Refuse all writes. The command ends once those that were under way have ended [new buckets: no]
+    #[arg(long, value_name = "yes|no", value_parser = clap::builder::BoolishValueParser::new())]
+    read_only: Option<bool>,
     /// Take writes whenever a node can, or only what a majority agrees on [new buckets: available]
     #[arg(long, value_parser = ["available", "consistent"])]
     mode: Option<String>,
@@ -156,6 +159,7 @@ impl Settings {
             split: None,
             api: self.api.as_deref().map(Into::into),
             pipeline_order: self.pipeline_order.as_deref().map(Into::into),
+            read_only: self.read_only,
             placement: self.placement.clone(),
         }
     }

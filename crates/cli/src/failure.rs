@@ -76,6 +76,7 @@ impl Failure {
             Some("NOREPLICAS") => "not_enough_replicas",
             Some("UNKNOWN") => "deadline",
             Some("NOPERM") => "forbidden",
+            Some("READONLY") => "unavailable",
             Some("DISKFULL") => "disk_full",
             _ => "bad_request",
         };

@@ -130,6 +130,7 @@
  * @property {string} [api]
  * @property {number} [groups]
  * @property {string} [pipeline_order]
+ * @property {boolean} [read_only]
  * @property {string | Record<string, number>} placement
  * @property {number} [items]
  * @property {number} [bytes]

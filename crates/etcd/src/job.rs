@@ -205,6 +205,11 @@ impl Summary {
     }
 }
 
+/// A job that does nothing, and fails with [`Error::DELETING`] while a large range is being deleted.
+pub fn deletion_probe() -> Job {
+    Kind::Txn.job(Access::Read, &[], &[])
+}
+
 /// What is left of a range. A job reads a bounded part, and replies with the scan for the next.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Scan {

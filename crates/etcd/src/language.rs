@@ -95,6 +95,12 @@ async fn perform(tx: &Tx, kind: Kind, request: Bytes, out: &mut Vec<u8>) -> Resu
         }
         // Only a job whose answer is stored may write, since any other may run twice.
         _ if !tx.may_write() => Err(torc_txn::Error::Malformed.into()),
+        // A read-only bucket keeps its leases alive, and finishes a deletion that has begun.
+        _ if !matches!(kind, Kind::LeaseKeepAlive | Kind::Delete)
+            && let Err(closed) = tx.check_open() =>
+        {
+            Err(closed.into())
+        }
         Kind::Put => {
             let put = decode(request)?;
             writes::check_put(history, &put).await?;

@@ -23,7 +23,7 @@ pub mod protocol;
 pub mod snapshot;
 mod storage;
 
-pub use job::{Reply, Summary, name_of};
+pub use job::{Reply, Summary, deletion_probe, name_of};
 pub use language::Etcd;
 pub use memory::InMemory;
 pub use protocol::error::{Code, Error, Result};

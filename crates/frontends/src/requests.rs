@@ -230,6 +230,7 @@ impl Verdict {
             | Cause::DiskFull
             | Cause::Unavailable(_) => Self::Failed,
             Cause::BadRequest(_)
+            | Cause::ReadOnly
             | Cause::Full { .. }
             | Cause::TooManyRequests { .. }
             | Cause::BadContext(_)

@@ -1,10 +1,10 @@
 //! Runs one command: looks it up, refuses it if it may not run, calls its handler, and publishes its notifications.
 //!
-//! Commands that add data are refused here while the disk or the bucket is full.
+//! Commands that add data are refused here while the disk or the bucket is full, and all writes while it is read-only.
 
 use bytes::Bytes;
 
-use crate::execution::flags::GROWS;
+use crate::execution::flags::{GROWS, WRITE};
 use crate::execution::spec::Spec;
 use crate::execution::tx::Tx;
 use crate::notifications;
@@ -45,6 +45,8 @@ pub(crate) fn admit(tx: &Tx, words: &[Bytes]) -> Result<&'static Spec> {
         ))
     } else if spec.has(GROWS) {
         tx.check_room().map(|()| spec)
+    } else if spec.has(WRITE) {
+        Ok(tx.check_open().map(|()| spec)?)
     } else {
         Ok(spec)
     }

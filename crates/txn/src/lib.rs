@@ -52,6 +52,7 @@ pub use model::root::Guarantee;
 pub use model::size_limit::{Eviction, Size, Stored};
 pub use model::step::{Done, Ending, Given, Step};
 pub use model::sweep::{SweepError, SweepFailure, SweepProgress, SweepResult};
+pub use model::write_fence::{READ_ONLY, WriteFence};
 pub use model::{codec, limits, names, slots};
 pub use state::background::backlog::{SweepBacklog, TimeIndex};
 pub use state::background::workload::Workload;

@@ -184,6 +184,14 @@ planted_bugs! {
     /// New readers get a lock for which a writer waits.
     ReadersStarveWriter: Scenario("growth::pipelined_readers_let_a_writer_through"),
 
+    [OF_READ_ONLY]
+    /// Only the cluster state knows that a bucket is read-only.
+    FenceUnstored: Scenario("read_only::a_node_that_has_not_heard_takes_no_write"),
+    /// A transaction goes by what its coordinator's node has heard.
+    TransactionIgnoresFence: Scenario("read_only::a_node_that_has_not_heard_takes_no_write"),
+    /// A new group does not inherit its parent's fence.
+    ChildForgetsFence: Scenario("read_only::a_node_that_has_not_heard_takes_no_write"),
+
     // Real bugs that a search has found, planted again.
     [REGRESSIONS]
     /// A page of a scan reads groups of which only some have applied a flush.

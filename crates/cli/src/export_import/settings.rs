@@ -136,11 +136,14 @@ impl Settings {
         limit.is_some_and(|limit| has_upgrade_marker_form(name, limit))
     }
 
-    /// Creates a bucket as it is described here.
+    /// Creates a bucket as it is described here, except that it takes writes.
     pub(crate) fn create(&self, name: &str, session: &mut Session) -> Result<(), Failure> {
-        let bucket = self.bucket(name).unwrap_or(&Value::Null);
+        let mut bucket = self.bucket(name).cloned().unwrap_or_default();
+        if let Some(fields) = bucket.as_object_mut() {
+            fields.remove("read_only");
+        }
         let headers = [("if-none-match", "*")];
-        let made = session.send(Intent::Change, Method::PUT, &bucket_path(name), &headers, bucket);
+        let made = session.send(Intent::Change, Method::PUT, &bucket_path(name), &headers, &bucket);
         made.map(drop).map_err(|mut failure| {
             let why = shown(&failure.error["message"]);
             let text = format!(

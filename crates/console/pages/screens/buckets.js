@@ -187,6 +187,7 @@ function settings(bucket) {
     ["Conflicts", bucket.mode === "available" && conflicts(bucket)],
     ["Other values", bucket.conflict === "merge" && CONFLICTS.lww],
     ["Storage", `${bucket.storage}, ${bucket.durability}`],
+    ["Writes", bucket.read_only === true && "refused: the bucket is read-only"],
     ["Groups", bucket.groups !== undefined && `${bucket.groups} or more`],
     ["Pipeline order", bucket.mode === "consistent" && (bucket.pipeline_order ?? "connection")],
     ["Time to live", !isTable(bucket) && (ttl === null ? "none" : duration(ttl))],

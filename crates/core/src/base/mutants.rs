@@ -733,6 +733,14 @@ torc_txn::planted_bugs! {
     /// A bucket splits by load again before the last split has shown its effect.
     LoadSplitsWithoutRest: Scenario("growth::a_busy_leader_shares_its_work"),
 
+    [OF_READ_ONLY]
+    /// An available bucket counts as closed although a member has not answered.
+    ClosedWithoutAbsent: Scenario("read_only::an_available_bucket_is_closed_once_its_replicas_have_all_writes"),
+    /// An available bucket counts as closed while a write is under way.
+    ClosedWhileWriting: Scenario("read_only::an_available_bucket_is_closed_once_its_replicas_have_all_writes"),
+    /// An available bucket counts as closed while a node keeps hints for it.
+    ClosedWithHints: Scenario("read_only::an_available_bucket_is_closed_once_its_replicas_have_all_writes"),
+
     // Real bugs that a search has found, planted again.
     [REGRESSIONS]
     /// Damage starts no scrub while the last pass lies in the future of a clock that was set back.

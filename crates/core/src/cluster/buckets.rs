@@ -13,6 +13,7 @@ use crate::base::limits::{
     SIBLINGS_MAX_MAX, TABLE_QUOTAS_MAX, TTL_SECONDS_MAX, VALUE_BYTES_MAX_MAX,
 };
 use crate::base::mutants::{Mutant, active};
+use crate::base::time::Wall;
 use crate::cluster::ring::Wanted;
 use crate::cluster::{Answer, Cluster, Command, Copies, Part, Placement, PlacementId, Refusal, tables_bucket};
 use crate::model::bucket::{
@@ -35,9 +36,8 @@ pub enum Flaw {
     NotUpgraded,
     /// The bucket of DynamoDB's tables was to be dropped, mapped to a Redis database, or given other settings.
     #[error(
-        "the bucket '{TABLES_BUCKET}' holds all of DynamoDB's tables, and only its copies, groups and \
-         'requests_max' can be changed; \
-         use DynamoDB's operations to delete a table or to let its items expire"
+        "the bucket '{TABLES_BUCKET}' holds all of DynamoDB's tables, and only its copies, groups, 'read_only' \
+         and 'requests_max' can be changed; use DynamoDB's operations to delete a table or to let its items expire"
     )]
     Pool,
     /// A setting is out of range: its name and its maximum.
@@ -346,12 +346,25 @@ impl Cluster {
         }
     }
 
+    /// Makes a bucket read-only, or opens it.
+    ///
+    /// # Errors
+    /// No bucket is read-only before the upgrade is final.
+    pub fn set_read_only(&self, bucket: &mut Bucket, is_read_only: bool, now: Wall) -> Result<(), Flaw> {
+        if is_read_only || self.has_feature(features::RELEASE_0_6) {
+            bucket.fence = bucket.fence.next(is_read_only, now.0);
+        }
+        self.check_release(bucket)
+    }
+
     /// Refuses the settings of a bucket that release 0.5.0 could not read, until the upgrade is final.
     pub fn check_release(&self, bucket: &Bucket) -> Result<(), Flaw> {
         if self.has_feature(features::RELEASE_0_6) {
             Ok(())
         } else if bucket.strict {
             Err(Flaw::NeedsRelease("'strict'"))
+        } else if bucket.fence.0 > 0 {
+            Err(Flaw::NeedsRelease("'read_only'"))
         } else if bucket.splitting != Splitting::AsSet {
             Err(Flaw::NeedsRelease("a bucket that splits by itself, or must not split,"))
         } else {

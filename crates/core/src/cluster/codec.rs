@@ -17,6 +17,7 @@ use crate::cluster::{
 };
 use crate::model::bucket::{
     Api, Bucket, Conflict, Durability, Eviction, Mode, PipelineOrder, Quota, Size, Splitting, StorageClass, TtlFor,
+    WriteFence,
 };
 use crate::model::quorum::QuorumSize;
 use crate::raft::MemberId;
@@ -49,6 +50,8 @@ const STRICT: u64 = 1 << 41;
 const SPLITS_UNASKED: u64 = 1 << 42;
 /// Added to the id of a bucket with [`Splitting::Never`].
 const NEVER_SPLITS: u64 = 1 << 43;
+/// Added to the id of a bucket that has been read-only. Its fence follows `script_seconds_max`.
+const WITH_FENCE: u64 = 1 << 44;
 /// A member's flag: it was removed. The flags share the byte that every release has for `is_gone`.
 const GONE: u8 = 1;
 /// A member's flag: the name of its machine follows.
@@ -94,10 +97,14 @@ impl Cluster {
 }
 
 impl Bucket {
-    /// Encodes the bucket's settings and replication, as a backup holds them.
+    /// Encodes the bucket's settings and replication, as a backup holds them. A restored bucket is never read-only.
     #[must_use]
     pub fn to_saved(&self, wanted: &Wanted) -> Bytes {
-        to_bytes(COMMAND_VERSION, &(self.clone(), wanted.clone()))
+        let open = Self {
+            fence: WriteFence::default(),
+            ..self.clone()
+        };
+        to_bytes(COMMAND_VERSION, &(open, wanted.clone()))
     }
 
     /// Reads what [`Bucket::to_saved`] gave; `None` if it is malformed, or of a later release.
@@ -121,6 +128,7 @@ impl Packed for Bucket {
         let flags = WITH_QUOTAS * u64::from(has_quotas)
             + WITH_HISTORY * u64::from(self.history_seconds.is_some())
             + WITH_SCRIPT_TIME * u64::from(self.script_seconds_max.is_some())
+            + WITH_FENCE * u64::from(self.fence.0 > 0)
             + WITH_SIZE * u64::from(has_size)
             + RESTORED * u64::from(is_restored)
             + SPLIT * u64::from(self.groups > 0)
@@ -154,6 +162,9 @@ impl Packed for Bucket {
         if let Some(seconds) = self.script_seconds_max {
             seconds.pack(out);
         }
+        if self.fence.0 > 0 {
+            self.fence.0.pack(out);
+        }
     }
 
     fn unpack(from: &mut Cursor<'_>) -> Result<Self, Malformed> {
@@ -171,7 +182,8 @@ impl Packed for Bucket {
                     | NEVER_SPLITS
                     | WITH_QUOTAS
                     | WITH_HISTORY
-                    | WITH_SCRIPT_TIME))
+                    | WITH_SCRIPT_TIME
+                    | WITH_FENCE))
                 .try_into()
                 .map_err(|_| Malformed)?,
         );
@@ -204,6 +216,11 @@ impl Packed for Bucket {
             0 => None,
             _ => Some(Packed::unpack(from)?),
         };
+        let fence = WriteFence(if first & WITH_FENCE == 0 {
+            0
+        } else {
+            Packed::unpack(from)?
+        });
         let pipeline_order = match first & ORDERED_BY_KEY {
             0 => PipelineOrder::Connection,
             _ => PipelineOrder::Key,
@@ -242,6 +259,7 @@ impl Packed for Bucket {
             groups,
             splitting,
             pipeline_order,
+            fence,
             restore,
             is_hidden,
         })
@@ -454,6 +472,20 @@ mod tests {
             (&to_bytes(1, &bucket)[..], from_bytes(1, bytes)),
             (&bytes[..], Some(bucket))
         );
+    }
+
+    #[test]
+    fn a_fence_has_these_bytes_for_ever_and_none_in_a_backup() {
+        let open = Bucket::consistent(BucketId(5), "c");
+        let bucket = Bucket {
+            fence: WriteFence(3),
+            ..open.clone()
+        };
+        let bytes = b"\x01\x85\x80\x80\x80\x80\x80\x04\x01c\x02\x03\x06quorum\x06quorum\
+            \x02\x01\x01\x00\x80\x80\x40\x64\x03";
+        assert_eq!(to_bytes(1, &bucket), bytes[..]);
+        assert_eq!(bucket.to_saved(&Wanted::Copies(3)), open.to_saved(&Wanted::Copies(3)));
+        assert_eq!(from_bytes(1, bytes), Some(bucket));
     }
 
     #[test]

@@ -22,6 +22,7 @@ pub(super) fn check(bucket: &Bucket) -> Result<(), Flaw> {
         groups: bucket.groups,
         splitting: bucket.splitting,
         requests_max: bucket.requests_max,
+        fence: bucket.fence,
         table_quotas: bucket.table_quotas.clone(),
         ..tables_bucket(bucket.n)
     };

@@ -85,6 +85,7 @@ pub(crate) fn bucket_context(bucket: BucketId, limits: JobLimits, site: &mut Sit
         default_ttl_ms: bucket.ttl_seconds.map(|seconds| seconds * 1_000),
         history_ms: bucket.history_seconds.map(|seconds| seconds * 1_000),
         extra_job_ms: bucket.extra_job_ms(),
+        fence: bucket.fence,
         is_full: full_disk::refuses_new_data(site),
         majority_has_room: true,
         may_wait: false,

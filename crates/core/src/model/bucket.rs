@@ -9,7 +9,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use torc_txn::LanguageId;
-pub use torc_txn::{Eviction, Size, Stored};
+pub use torc_txn::{Eviction, Size, Stored, WriteFence};
 
 use crate::base::id::BucketId;
 use crate::base::limits::{DATABASES_MAX, SCRIPT_SECONDS, SIBLINGS_BYTES_MAX, SIBLINGS_MAX, VALUE_BYTES_MAX};
@@ -205,6 +205,8 @@ pub struct Bucket {
     pub splitting: Splitting,
     /// Only a consistent bucket can have an order other than the default.
     pub pipeline_order: PipelineOrder,
+    /// Whether the bucket is read-only.
+    pub fence: WriteFence,
     /// Tells the bucket from earlier ones of its name; 0 if it needs none. An odd number was drawn by a restore, and an
     /// even one is the [base revision](Self::base_revision). It is part of what seals sign, so tokens from an earlier
     /// bucket are refused.
@@ -338,6 +340,7 @@ impl Bucket {
             groups: 0,
             splitting: Splitting::AsSet,
             pipeline_order: PipelineOrder::Connection,
+            fence: WriteFence::default(),
             restore: 0,
             is_hidden: false,
         }

@@ -424,6 +424,16 @@ impl Command {
         }
     }
 
+    /// True if a command other than a batch or a call is meant to change what a bucket holds. A program shows that only
+    /// when it runs.
+    #[inline]
+    pub(crate) fn changes_keys(&self) -> bool {
+        match self {
+            Self::Update(key) => !key.update.steps().iter().all(|step| matches!(step, Update::Program(_))),
+            other => matches!(other, Self::Put(_) | Self::Clear(_) | Self::Import(_)),
+        }
+    }
+
     /// Sets [`Options::is_continued`].
     pub fn mark_continued(&mut self) {
         match self {

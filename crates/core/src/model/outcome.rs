@@ -307,6 +307,8 @@ pub enum Cause {
     },
     /// All replicas are full.
     DiskFull,
+    /// The bucket is read-only.
+    ReadOnly,
     /// The client request id was used for another request.
     RequestIdReused,
     /// A Redis command met a key of the other type.

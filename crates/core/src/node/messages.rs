@@ -156,6 +156,7 @@ impl Node {
             }
             Message::Pulse => {}
             Message::Quotas(reports) => self.quotas.on_reports(from, reports, self.site.now.time),
+            Message::Closing(message) => self.on_closing_message(from, message),
             Message::StepAside(message) => self.on_step_aside_message(from, message),
             Message::AntiEntropy(message) => self.anti_entropy.on_message(from, message, &mut self.site),
             Message::TombstoneGc(message) => self.on_gc_message(from, message),

@@ -10,6 +10,7 @@ mod backpressure;
 mod bulk;
 mod cached_answers;
 mod clients;
+mod closing;
 mod comparisons;
 mod damage;
 mod lag;
@@ -103,6 +104,8 @@ pub struct Node {
     /// The commands that wait for the end of the burst.
     turn: FairQueue<BucketId, WaitingCommand>,
     quotas: Quotas,
+    /// The last poll of each read-only bucket that an operator has waited for at this node.
+    write_polls: BTreeMap<BucketId, closing::WritePoll>,
     counting: accounts::Counting,
     comparisons: Comparisons,
     /// The backlog charges of commands forwarded by other nodes.
@@ -189,6 +192,7 @@ impl Node {
             write_windows: WriteWindows::default(),
             bulk: Bulk::default(),
             turn: FairQueue::default(),
+            write_polls: BTreeMap::new(),
             quotas: Quotas::default(),
             counting: accounts::Counting::default(),
             comparisons: Comparisons::default(),
@@ -267,6 +271,7 @@ impl Node {
             Input::Withdraw => self.withdraw(),
             Input::CheckClients => self.check_clients_now(),
             Input::PollGroups => self.consistent.poll_statuses(&mut self.site),
+            Input::PollWrites(bucket) => self.poll_writes(bucket),
             Input::DropLost => self.drop_lost(),
             Input::Tick => {
                 self.timed_at = Time(0);

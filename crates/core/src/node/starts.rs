@@ -28,6 +28,11 @@ impl Node {
         if let Command::Call(call) = command {
             return self.consistent.call(origin, call, deadline, &mut self.site);
         }
+        if self.is_fenced(&command) {
+            return self
+                .site
+                .finish(origin, Outcome::Failed(Failure::refused(Cause::ReadOnly)));
+        }
         // The node that has forwarded a command has decided whether it is strict.
         if !matches!(origin, Origin::Forwarder(..)) {
             command.follow_strictness(&self.site.catalog);

@@ -7,6 +7,7 @@
 
 mod backup_duty;
 mod change;
+mod closing;
 mod join;
 mod proposal;
 mod repeated;
@@ -14,13 +15,14 @@ mod rescue;
 mod rescue_plan;
 mod securing;
 
-use crate::base::id::NodeId;
+use crate::base::id::{BucketId, NodeId};
 use crate::base::time::Time;
 use crate::cluster::{Answer, Command, Refusal};
 use crate::node::Node;
 
 pub use crate::orders::backup_duty::BackupDuty;
 pub use crate::orders::change::{ChangeEvent, ChangeOrder, DoubtWait};
+pub use crate::orders::closing::{Awaited, Closing, NotClosed};
 pub use crate::orders::join::JoinOrder;
 pub use crate::orders::proposal::{DECISION_MS_MAX, MajorityWait, PROPOSE_EVERY_MS, Proposal};
 pub use crate::orders::repeated::RepeatedProposal;
@@ -68,6 +70,8 @@ pub enum Action {
     Propose(Command),
     /// Ask the replicas of all consistent buckets for their status.
     PollGroups,
+    /// Ask all nodes what they may still write to this bucket.
+    PollWrites(BucketId),
     /// Found the cluster group anew without these members.
     Rescue(Vec<NodeId>),
 }

@@ -83,6 +83,8 @@ pub enum Input {
     CheckClients,
     /// An operator wants to see the groups of consistent buckets: their nodes are asked.
     PollGroups,
+    /// An operator waits until a read-only available bucket is closed: all nodes are asked what they still write.
+    PollWrites(crate::base::id::BucketId),
     /// An operator accepts the losses that this node knows of: the records that no replica can read are removed.
     DropLost,
     /// The node is about to stop: it runs what it has been given, and no more commands of other nodes.

@@ -77,6 +77,7 @@ pub enum Message {
     Gossip(GossipMessage),
     StepAside(crate::protocol::step_aside::StepAsideMessage),
     Quotas(Vec<crate::protocol::quotas::QuotaReport>),
+    Closing(crate::protocol::closing::ClosingMessage),
     AntiEntropy(crate::protocol::anti_entropy::AntiEntropyMessage),
     TombstoneGc(crate::protocol::tombstone_gc::GcMessage),
     /// A Raft RPC between members of a group.
@@ -114,6 +115,7 @@ impl Message {
             | Self::Pulse
             | Self::StepAside(_)
             | Self::Quotas(_)
+            | Self::Closing(_)
             | Self::Gossip(_)
             | Self::Raft(..)
             | Self::Cluster(_)
@@ -168,6 +170,7 @@ impl Message {
             | Self::Pulse
             | Self::StepAside(_)
             | Self::Quotas(_)
+            | Self::Closing(_)
             | Self::Presence(_)
             | Self::Gossip(_) => false,
         }
@@ -208,6 +211,7 @@ impl Message {
             | Self::Pulse
             | Self::StepAside(_)
             | Self::Quotas(_)
+            | Self::Closing(_)
             | Self::Gossip(_)
             | Self::AntiEntropy(_)
             | Self::TombstoneGc(_)

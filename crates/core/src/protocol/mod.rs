@@ -3,6 +3,7 @@
 pub mod anti_entropy;
 pub(crate) mod bundle;
 pub mod client_registry;
+pub mod closing;
 pub mod comparison;
 pub mod consistent;
 pub mod effect;

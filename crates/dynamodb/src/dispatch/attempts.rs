@@ -5,7 +5,7 @@ use bytes::Bytes;
 use torc_txn::Name;
 use torc_txn::codec::{Reader, put_number};
 
-use crate::command::Command;
+use crate::command::{Command, Mode};
 use crate::dispatch::job::Request;
 use crate::dispatch::response::StatusReply;
 use crate::idempotency::records::{ATTEMPT, load, record_name, store};
@@ -17,6 +17,7 @@ use crate::protocol::job_errors::damaged;
 use crate::protocol::reply::Reply;
 use crate::storage::bucket::Bucket;
 use crate::storage::names::Hash;
+use crate::tables::{self, RestoreStep};
 
 /// How a write has ended.
 #[derive(Debug, Default, PartialEq)]
@@ -96,7 +97,23 @@ pub(crate) async fn name_of(bucket: &Bucket, request: &Request, attempt: Attempt
     record_name(hash_prefix, ATTEMPT, attempt.id)
 }
 
+/// Refuses a client's write to read-only tables. The sweep's work goes on, and a restore that has failed may clean up.
+pub(crate) fn check_open(bucket: &Bucket, request: &Request) -> Result<()> {
+    let Err(closed) = bucket.tx.check_open() else {
+        return Ok(());
+    };
+    match request {
+        Request::Sweep(_) => Ok(()),
+        Request::Tables(it) if matches!(&**it, tables::Request::Restore(it) if it.step == RestoreStep::Discard) => {
+            Ok(())
+        }
+        _ if request.mode() == Mode::Write => Err(closed.into()),
+        _ => Ok(()),
+    }
+}
+
 async fn run(bucket: &Bucket, request: &Request, checked: Option<&CheckedWrite<'_>>) -> Result<Applied> {
+    check_open(bucket, request)?;
     let reply = match (checked, request) {
         (Some(write), _) => Box::pin(write.apply(bucket)).await?,
         (None, Request::Items(items::Request::BatchWrite(batch))) => return Box::pin(batch.apply(bucket)).await,

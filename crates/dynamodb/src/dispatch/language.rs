@@ -71,7 +71,14 @@ impl Language for DynamoDb {
         }
         let StatusReply { status, body } = match attempt {
             Some(attempt) if job.may_write() => attempts::once(&bucket, &request, attempt).await,
-            _ => match bucket.tx.operation(request.run(&bucket)).await {
+            _ => match bucket
+                .tx
+                .operation(async {
+                    attempts::check_open(&bucket, &request)?;
+                    request.run(&bucket).await
+                })
+                .await
+            {
                 Ok(body) => StatusReply { status: 200, body },
                 Err(error) => StatusReply {
                     status: error.kind.status(),

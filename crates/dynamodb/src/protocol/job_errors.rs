@@ -48,6 +48,10 @@ fn refused(error: torc_txn::Error) -> Error {
             ErrorKind::ServiceUnavailable,
             format!("The request was stopped after {after_ms} ms, and nothing was written; try again, or ask for less"),
         ),
+        Cause::ReadOnly => Error::new(
+            ErrorKind::ServiceUnavailable,
+            format!("The request was not applied: {}", torc_txn::READ_ONLY),
+        ),
         Cause::Malformed => Error::new(
             ErrorKind::ServiceUnavailable,
             "The leader cannot read the request, and nothing was written; see `torc status` and the nodes' logs",

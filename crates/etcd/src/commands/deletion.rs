@@ -27,6 +27,7 @@ const NO_ROOM_TO_DELETE: Error = Error::fixed(
 pub(crate) async fn run(history: &mut History<'_>, request: &DeleteStep) -> Result<Deleted> {
     let deletion = match (under_way(history).await?, request.revision) {
         (Some(_), 0) => return Err(Error::DELETING),
+        (None, 0) if let Err(closed) = history.tx.check_open() => return Err(closed.into()),
         (None, 0) => Deletion {
             next: Position::first_of(history.state.revision + 1),
             keys: KeyRange::new(&request.key, &request.range_end),

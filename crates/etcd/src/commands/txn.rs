@@ -41,6 +41,9 @@ async fn choose(history: &History<'_>, txn: &TxnRequest, choices: &mut Vec<bool>
             Operation::Put(_) | Operation::Delete(_) if !history.tx.may_write() => {
                 return Err(Error::from(torc_txn::Error::Malformed));
             }
+            Operation::Put(_) | Operation::Delete(_) if let Err(closed) = history.tx.check_open() => {
+                return Err(closed.into());
+            }
             Operation::Put(put) => writes::check_put(history, put).await?,
             Operation::Delete(_) => {}
             Operation::Txn(nested) => Box::pin(choose(history, nested, choices)).await?,

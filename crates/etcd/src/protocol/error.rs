@@ -152,6 +152,7 @@ impl From<torc_txn::Error> for Error {
             Cause::RepliesTooLarge { bytes_max, .. } => too_much(format!(
                 "this response may have {bytes_max} bytes; read fewer keys, or read them outside a Txn"
             )),
+            Cause::ReadOnly => Self::fixed(Code::Unavailable, torc_txn::READ_ONLY),
             Cause::HoldsTooMuch => too_much(format!(
                 "a request may hold {} bytes at the leader; read fewer keys, or read them outside a Txn",
                 torc_txn::limits::HELD_BYTES_MAX

@@ -104,3 +104,16 @@ fn a_bucket_that_is_restored_within_a_deletion_shows_no_part_of_it() {
     assert_eq!((bucket.at("k", 0).unwrap(), bucket.count()), (String::new(), 1));
     assert!(bucket.put("k", "") > 1_000);
 }
+
+#[test]
+fn a_read_only_bucket_finishes_the_deletion_that_has_begun() {
+    let mut bucket = InMemory::default();
+    bucket.fill("k", 5, "");
+    let mut deleting = begin(&mut bucket, 3);
+    bucket.0.context.fence = torc_txn::WriteFence(1);
+    let probe = |bucket: &mut InMemory| bucket.run(&torc_etcd::deletion_probe()).err();
+    assert_eq!(probe(&mut bucket), Some(Error::DELETING));
+    assert_eq!(step(&mut bucket, &mut deleting).map(|(_, keys)| keys), Some(5));
+    assert_eq!(probe(&mut bucket), None);
+    assert_eq!(bucket.delete_prefix("k").err(), Some(torc_txn::Error::ReadOnly.into()));
+}

@@ -34,6 +34,18 @@ fn renew(bucket: &mut InMemory, id: i64) -> i64 {
 }
 
 #[test]
+fn a_read_only_bucket_keeps_its_leases_alive() {
+    let mut bucket = InMemory::default();
+    let lease = grant(&mut bucket, 3);
+    bucket.0.context.fence = torc_txn::WriteFence(1);
+    assert_eq!(renew(&mut bucket, lease), 3);
+    assert_eq!(
+        attach(&mut bucket, "k", lease).err(),
+        Some(torc_txn::Error::ReadOnly.into())
+    );
+}
+
+#[test]
 fn a_lease_takes_its_keys_in_one_revision_and_leaves_those_that_were_put_again() {
     let mut bucket = InMemory::default();
     let lease = grant(&mut bucket, 3);

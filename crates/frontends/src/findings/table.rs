@@ -142,8 +142,8 @@ table! {
     BUCKET_CANNOT_SPLIT = "bucket_cannot_split", Warning, Cluster, "guide/split-buckets.md#when-a-bucket-stays-whole",
         alert "TorcBucketCannotSplit" after "15m":
         "a consistent bucket of an earlier release outgrows its nodes, and can't split",
-        "Stop its writers, and copy it into a new bucket with `torc export` and `torc import`. If its disks have room \
-         for it, raise group_bytes_max.";
+        "Make it read-only, and copy it into a new bucket with `torc export` and `torc import`. If its disks have \
+         room for it, raise group_bytes_max.";
     SLOT_TOO_LARGE = "slot_too_large", Warning, Cluster, "guide/split-buckets.md#splits",
         alert "TorcSlotTooLarge" after "15m":
         "one slot keeps a group above group_bytes_max or its leader busy, and no split can divide a slot",

@@ -110,8 +110,9 @@ impl Tx {
         Ok(self.new_head(Kind::String, value))
     }
 
-    /// Refuses to add data to a full disk or a full bucket.
+    /// Refuses to add data to a full disk, or to a bucket that is full or read-only.
     pub(crate) fn check_room(&self) -> Result<()> {
+        self.check_open()?;
         if self.context().is_full {
             Err(Error::FULL)
         } else if self.is_out_of_room() && !self.may_exceed_size.get() {

@@ -197,8 +197,8 @@ async fn run_as_one(
     length: usize,
 ) -> torc_txn::Result<()> {
     let mut words = Vec::new();
-    // A full disk or bucket refuses the whole transaction. Otherwise one that moves data would delete it at the source
-    // and fail to add it at the target.
+    // A full disk, or a full or read-only bucket, refuses the whole transaction. Otherwise one that moves data would
+    // delete it at the source and fail to add it at the target.
     if let Err(full) = tx.check_room() {
         let mut ahead = commands.clone();
         let mut is_refused = false;

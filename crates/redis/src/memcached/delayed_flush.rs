@@ -86,7 +86,7 @@ pub(crate) async fn sweep(tx: &Tx) -> Result<Option<[&'static [u8]; 3]>> {
 
 async fn due(tx: &Tx) -> Result<Option<Due>> {
     let known = tx.memo::<Known>();
-    if (known.is_absent.get() && !tx.is_split()) || tx.keeps_expired() {
+    if (known.is_absent.get() && !tx.is_split()) || tx.keeps_expired() || tx.check_open().is_err() {
         return Ok(None);
     }
     let Some(record) = tx.get(&name()).await else {

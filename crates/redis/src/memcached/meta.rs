@@ -157,7 +157,8 @@ async fn get(tx: &Tx, request: &Request<'_>, answer: &mut Answer) -> Result<()> 
     let is_ending = recache.is_some_and(|seconds| (0..seconds).contains(&item.ttl_seconds(tx)));
     // An `mg` that was sent as `TORC.MCREAD` may claim a stale item too, although a read may be run twice. The second
     // run then finds the item claimed, which only delays its recomputation.
-    let may_claim = !tx.context().is_unlogged && !request.flags.contains(&PLAIN_GET.as_bytes());
+    let may_claim =
+        !tx.context().is_unlogged && tx.check_open().is_ok() && !request.flags.contains(&PLAIN_GET.as_bytes());
     let has_won = may_claim && !item.is_claimed && (is_new || is_ending || item.is_stale);
     let states = [(item.is_claimed, " Z"), (item.is_stale, " X"), (has_won, " W")];
     let more = String::from_iter(states.into_iter().filter_map(|(is_set, flag)| is_set.then_some(flag)));

@@ -84,6 +84,7 @@ impl From<torc_txn::Error> for Error {
             Cause::WrongKind => Self::WRONG_TYPE,
             Cause::Malformed => Self::SYNTAX,
             Cause::Damaged => Self::DAMAGED,
+            Cause::ReadOnly => Self::new(format!("READONLY {}", torc_txn::READ_ONLY)),
             Cause::RequestIdReused => Self::fixed("REUSED the request id was used for another write of this key"),
             Cause::OverReplyLimit => Self::fixed("ERR the reply exceeds the caller's limit"),
             Cause::OutOfReach => Self::fixed("ERR the command runs again in another group"),

@@ -146,6 +146,21 @@ fn a_delayed_flush_outlasts_its_leader_and_comes_once() {
     assert_eq!(keys_after(&mut memory, 6_000), "2");
 }
 
+#[test]
+fn a_read_only_bucket_puts_a_delayed_flush_off_and_lets_nobody_claim_a_stale_item() {
+    let mut memory = Memory::new(None);
+    say(&mut memory, "set k 0 0 1", "x");
+    say(&mut memory, "md k I", "");
+    say(&mut memory, "flush_all 5", "");
+    memory.context.fence = torc_txn::WriteFence(1);
+    memory.pass(6_000);
+    memory.sweep();
+    assert_eq!(say(&mut memory, "mg k", ""), "HD X|");
+    memory.context.fence = torc_txn::WriteFence(2);
+    memory.sweep();
+    assert_eq!(ask(&mut memory, "DBSIZE"), "0");
+}
+
 /// The group's clock stands still in an outage whose length is unknown.
 #[test]
 fn a_flush_that_fell_due_in_an_outage_spares_the_first_write_after_it() {

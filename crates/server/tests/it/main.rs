@@ -55,6 +55,7 @@ mod overload;
 mod owners;
 mod profiles;
 mod quorums;
+mod read_only;
 mod redis_clients;
 mod redis_counts;
 mod redis_databases;

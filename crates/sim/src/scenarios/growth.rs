@@ -18,7 +18,7 @@ use crate::scenarios::split_bucket::{NODES, STRONG};
 use crate::setup::releases::ReleasePlan;
 
 impl Fixture {
-    fn with_default_bucket(seed: u64) -> Self {
+    pub(super) fn with_default_bucket(seed: u64) -> Self {
         let mut bucket = Bucket::consistent(STRONG, "strong");
         bucket.let_split();
         Self::with_setup(seed, NODES, bucket, |setup| {
@@ -31,12 +31,12 @@ impl Fixture {
         self.world.hosts.iter_mut().filter_map(|host| host.node.as_mut())
     }
 
-    fn group_count(&self) -> usize {
+    pub(super) fn group_count(&self) -> usize {
         let groups = self.cluster().groups_of(STRONG);
         groups.filter(|(_, group)| group.is_serving).count().max(1)
     }
 
-    fn ask_for_groups(&mut self, groups: u16) {
+    pub(super) fn ask_for_groups(&mut self, groups: u16) {
         let bucket = Bucket {
             groups,
             splitting: Splitting::AsSet,
@@ -46,7 +46,7 @@ impl Fixture {
         self.decide(|_| command);
     }
 
-    fn send_job(&mut self, host: usize, job: torc_txn::Job) -> RequestId {
+    pub(super) fn send_job(&mut self, host: usize, job: torc_txn::Job) -> RequestId {
         let call = Call {
             bucket: STRONG,
             job,

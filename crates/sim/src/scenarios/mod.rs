@@ -37,6 +37,7 @@ mod paced_groups;
 mod pacing;
 mod programs;
 mod pubsub;
+mod read_only;
 mod rebuilds;
 mod redis_port;
 mod relays;
@@ -238,6 +239,8 @@ const SCENARIOS: &[(&str, Scenario)] = named![
     pubsub::a_leader_is_deposed_before_it_publishes,
     pubsub::a_publisher_goes,
     pubsub::messages_are_lost_between_nodes,
+    read_only::a_node_that_has_not_heard_takes_no_write,
+    read_only::an_available_bucket_is_closed_once_its_replicas_have_all_writes,
     rebuilds::a_record_is_damaged_between_two_sources,
     rebuilds::the_only_complete_replica_is_unreadable,
     redis_port::a_database_is_first_used_on_slow_disks,

@@ -66,6 +66,7 @@ impl<O: Order> Running<O> {
                 Step::Report(event) => return Progress::Reported(event),
                 Step::Act(Action::Propose(command)) => Input::Propose(Box::new(command)),
                 Step::Act(Action::PollGroups) => Input::PollGroups,
+                Step::Act(Action::PollWrites(bucket)) => Input::PollWrites(bucket),
                 Step::Act(Action::Rescue(lost)) => Input::Rescue(lost),
             };
             world.step(self.host, input);

@@ -128,6 +128,7 @@ fn digest_of_input(input: &Input) -> u64 {
         Input::Abandon(_)
         | Input::Publish { .. }
         | Input::PollGroups
+        | Input::PollWrites(_)
         | Input::DropLost
         | Input::Presence(_)
         | Input::Withdraw
@@ -186,5 +187,6 @@ fn kind_of(message: &Message) -> u64 {
         Message::Presence(_) => 19,
         Message::StepAside(_) => 21,
         Message::Quotas(_) => 22,
+        Message::Closing(_) => 23,
     }
 }

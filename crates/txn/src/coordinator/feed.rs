@@ -28,6 +28,7 @@ use crate::model::names::{self, Name, Owner};
 use crate::model::root::Root;
 use crate::model::slots::{SLOTS, SlotRange};
 use crate::model::transfer::{are_shipped, is_shipped};
+use crate::model::write_fence::WriteFence;
 use crate::mutants::{Mutant, active};
 use crate::protocol::effects::{Effects, RAISED};
 use crate::protocol::locks::LockMode;
@@ -68,6 +69,7 @@ impl CoordinatorTask {
                     Some(Call::Page(from)) => page(&link, &from, None).await,
                     Some(Call::PageBefore { from, end }) => page(&link, &from, Some(end)).await,
                     Some(Call::Raise(revision)) => raise(&mut coordinator, revision).await,
+                    Some(Call::Close(fence)) => close(&mut coordinator, fence).await,
                     Some(Call::Load { stage, writes }) => load(&link, stage, &writes).await,
                     Some(Call::Finish { stage, mark, revision }) => finish(&link, stage, &mark, revision).await,
                     None => Err(Refusal::Malformed),
@@ -122,19 +124,40 @@ async fn raise(coordinator: &mut Coordinator, revision: u64) -> Attempt {
     Ok(commit_everywhere(coordinator, change).await.map(|_| Vec::new()))
 }
 
+/// The locks wait for all transactions that began earlier, and keep any split from handing slots to a group without the
+/// fence. The commit proves that they were held throughout.
+async fn close(coordinator: &mut Coordinator, fence: WriteFence) -> Attempt {
+    let Some(locks) = lock_everywhere(coordinator).await else {
+        return Ok(None);
+    };
+    let requests = locks
+        .grants
+        .iter()
+        .map(|granted| (granted.group, Request::Close(fence)));
+    let replies = coordinator.link.call_all(requests).await;
+    let is_committed = commit_empty(coordinator, &locks, |_| {}).await;
+    if is_committed { all_done(replies) } else { Ok(None) }
+}
+
 /// Commits a transaction over all slots that writes no record. `change` makes each group's effects.
 async fn commit_everywhere(coordinator: &mut Coordinator, change: impl Fn(&mut Effects)) -> Option<HeldLocks> {
+    let locks = lock_everywhere(coordinator).await?;
+    commit_empty(coordinator, &locks, change).await.then_some(locks)
+}
+
+async fn lock_everywhere(coordinator: &mut Coordinator) -> Option<HeldLocks> {
     let all = SlotRange::ALL.into();
     let reads = Reads::default();
     let locks = coordinator.lock(&all, LockMode::Exclusive, &reads).await?;
-    if coordinator.yields_to_reconciling(&locks).await {
-        return None;
-    }
+    (!coordinator.yields_to_reconciling(&locks).await).then_some(locks)
+}
+
+async fn commit_empty(coordinator: &mut Coordinator, locks: &HeldLocks, change: impl Fn(&mut Effects)) -> bool {
     let mut effects = locks.effects(&locks.root(0), Vec::new(), Vec::new());
     effects.iter_mut().for_each(change);
-    let is_committed = coordinator.commit(&locks, effects).await == CommitOutcome::Committed;
+    let is_committed = coordinator.commit(locks, effects).await == CommitOutcome::Committed;
     // A read that follows must find the feed on.
-    (is_committed && coordinator.finish(&locks).await).then_some(locks)
+    is_committed && coordinator.finish(locks).await
 }
 
 async fn mark(coordinator: &mut Coordinator, kept_ms: u64) -> Attempt {

@@ -60,6 +60,10 @@ impl Language for FeedLanguage {
                 tx.state().raise(revision);
                 Ok(())
             }
+            Call::Close(fence) => {
+                tx.state().store_fence(fence);
+                Ok(())
+            }
             Call::Open { .. } | Call::Rewind(_) | Call::Checkpoint => Err(Refusal::Malformed),
         };
         tx.reply(|out, _| {
@@ -213,6 +217,7 @@ fn finish(state: &mut State, stage: u64, mark: &BackupPoint, revision: u64) -> s
         bytes: None,
         feed: state.root.feed,
         outages: state.root.outages,
+        fence: state.root.fence,
         restored,
         ..root
     });

@@ -3,6 +3,7 @@
 use crate::model::limits::JobLimits;
 use crate::model::size_limit::Size;
 use crate::model::slots::SlotRange;
+use crate::model::write_fence::WriteFence;
 
 /// The circumstances of a job. They stay the same while it runs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -35,6 +36,8 @@ pub struct JobContext {
     pub events: u16,
     /// Only with `events`: a bit for each Redis database whose bucket this is.
     pub databases: u16,
+    /// The bucket's fence, as far as this node has heard.
+    pub fence: WriteFence,
     /// The leader's disk is full, so operations that add data are refused.
     pub is_full: bool,
     /// The group can commit without this leader's disk, so the change feed keeps its records although `is_full` is set.

@@ -17,6 +17,8 @@ pub enum Error {
     ValueTooLong { bytes: usize, bytes_max: u32 },
     /// In a split bucket with a size limit: a key or an element is larger than its group's share of the limit.
     AboveShare { bytes: usize, bytes_max: u64 },
+    /// The bucket is read-only.
+    ReadOnly,
     /// The job writes too much.
     WritesTooLarge { bytes_max: usize },
     /// The replies exceed the leader's limits, or those of their encoding.

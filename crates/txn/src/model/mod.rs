@@ -25,3 +25,4 @@ pub(crate) mod statistics;
 pub(crate) mod step;
 pub(crate) mod sweep;
 pub(crate) mod transfer;
+pub(crate) mod write_fence;

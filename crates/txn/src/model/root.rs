@@ -9,12 +9,14 @@ use crate::model::context::JobContext;
 use crate::model::feed::window::WatchWindow;
 use crate::model::names;
 use crate::model::slots::{SLOTS, slot_of};
+use crate::model::write_fence::WriteFence;
 
 const VERSION: u8 = 7;
 /// The flags of version 7. The bits below these are the guarantees.
 const HAS_SLOT_NAMES: u64 = 1 << 3;
 const HAS_STRAYS: u64 = 1 << 4;
 const HAS_CROSSING_WORK: u64 = 1 << 5;
+const HAS_FENCE: u64 = 1 << 6;
 /// Each flush begins a new *generation*, a prefix of the keys' records. This many are used in rotation. The expiry
 /// sweep empties one before it is used again.
 pub(crate) const GENERATIONS: u64 = 0xfe00;
@@ -56,6 +58,8 @@ pub(crate) struct Root {
     pub has_crossing_work: bool,
     /// A bit for each [`Guarantee`] that clients have used.
     pub guarantees: u8,
+    /// The fence by which the group was last closed. It is stored after the flags, unless it is 0.
+    pub fence: WriteFence,
     /// The job runs in a group or a transaction. This field is not stored.
     pub is_split: bool,
 }
@@ -198,7 +202,8 @@ impl Root {
         let flags = u64::from(self.guarantees)
             + HAS_SLOT_NAMES * u64::from(self.has_slot_names)
             + HAS_STRAYS * u64::from(self.has_strays)
-            + HAS_CROSSING_WORK * u64::from(self.has_crossing_work);
+            + HAS_CROSSING_WORK * u64::from(self.has_crossing_work)
+            + HAS_FENCE * u64::from(self.fence.0 > 0);
         let version = match self.calendar_shift_ms {
             _ if flags != 0 => 7,
             _ if feed.window.exists() => 6,
@@ -228,6 +233,9 @@ impl Root {
         }
         if version > 6 {
             put(&[flags]);
+        }
+        if self.fence.0 > 0 {
+            put(&[self.fence.0]);
         }
         if self.expiry_held_until_ms > 0 || self.bytes.is_some() {
             put(&[self.expiry_held_until_ms]);
@@ -283,11 +291,14 @@ impl Root {
             };
         }
         if version > 6 {
-            let flags = reader.number().filter(|flags| *flags < 2 * HAS_CROSSING_WORK)?;
+            let flags = reader.number().filter(|flags| *flags < 2 * HAS_FENCE)?;
             root.guarantees = (flags % HAS_SLOT_NAMES) as u8;
             root.has_slot_names = flags & HAS_SLOT_NAMES != 0;
             root.has_strays = flags & HAS_STRAYS != 0;
             root.has_crossing_work = flags & HAS_CROSSING_WORK != 0;
+            if flags & HAS_FENCE != 0 {
+                root.fence = WriteFence(reader.number()?);
+            }
         }
         if !reader.is_empty() {
             root.expiry_held_until_ms = reader.number()?;
@@ -365,7 +376,22 @@ mod tests {
         let with_flags = |flags| Bytes::from([&[7, 1][..], &[0; 21], &[flags, 0, 9]].concat());
         assert_eq!(root.encode(), with_flags(28));
         assert_eq!(Root::decode(&with_flags(28)), Some(root));
-        assert_eq!(Root::decode(&with_flags(64)), None);
+        assert_eq!(
+            Root::decode(&Bytes::from([&[7, 1][..], &[0; 21], &[128, 1]].concat())),
+            None
+        );
+    }
+
+    #[test]
+    fn the_root_of_a_closed_group_has_these_bytes_for_ever() {
+        let root = Root {
+            salt: 1,
+            bytes: Some(9),
+            fence: WriteFence(5),
+            ..Root::default()
+        };
+        assert_eq!(root.encode(), [&[7, 1][..], &[0; 21], &[64, 5, 0, 9]].concat());
+        assert_eq!(Root::decode(&root.encode()), Some(root));
     }
 
     /// The time wrapped around to 2^64 here, at which every key with a ttl had expired.

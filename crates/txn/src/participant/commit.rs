@@ -82,6 +82,7 @@ pub(crate) async fn lock(tx: &Tx, wanted: LockRequest, reads: Reads) -> Reply {
         expiry_held_until_ms: state.root.expiry_held_until_ms,
         wall_ms: state.root.feed.wall_ms,
         is_full: state.context.is_full,
+        fence: state.fence(),
         is_behind: state.scope.group().is_some_and(|group| group.is_behind),
         is_unaligned: state.is_unaligned(),
         statistics,

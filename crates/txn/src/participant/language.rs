@@ -112,6 +112,10 @@ async fn serve_rare(tx: &Tx, request: Request) -> Result<Reply> {
         Request::CheckpointPermit => checkpoints::take_permit(tx),
         Request::Records { first, from } => backups::records(tx, first, from, None).await,
         Request::RecordsBefore { first, from, end } => backups::records(tx, first, from, Some(end)).await,
+        Request::Close(fence) => {
+            tx.state().store_fence(fence);
+            Reply::Done
+        }
         Request::Load { stage, writes } => backups::load(&mut tx.state(), stage, writes),
         Request::Finish {
             stage,

@@ -392,6 +392,11 @@ pub(crate) async fn inherit(tx: &Tx, inheritance: &Inheritance, fork: Option<For
         flushes_swept: parent.flushes,
         expiry_held_until_ms: parent.expiry_held_until_ms,
         calendar_shift_ms: parent.calendar_shift_ms,
+        fence: if active(Mutant::ChildForgetsFence) {
+            state.root.fence
+        } else {
+            parent.fence
+        },
         outages: Outages {
             shift_ms: parent.outages.total_ms().wrapping_sub(state.root.outages.own_ms),
             ..state.root.outages

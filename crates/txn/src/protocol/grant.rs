@@ -8,6 +8,7 @@ use crate::model::limits::NUMBER_MAX;
 use crate::model::page::Write;
 use crate::model::slots::SlotSet;
 use crate::model::statistics::Statistics;
+use crate::model::write_fence::WriteFence;
 
 /// A granted lock, with the state of its group at that time.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -49,6 +50,9 @@ pub(crate) struct Grant {
     /// The part of `time_ms` for which the group has been down. It is encoded after the appendix, unless it is 0.
     #[serde(skip)]
     pub outage_ms: u64,
+    /// It is encoded after `outage_ms`, unless it is 0.
+    #[serde(skip)]
+    pub fence: WriteFence,
 }
 
 /// The fields of a grant that are encoded after the reply, and left out if all are empty.

@@ -16,6 +16,7 @@ use crate::model::page::{Page, Range, Write};
 use crate::model::script_records::Script;
 use crate::model::slots::{SLOTS, SlotRange, SlotSet, slot_of};
 use crate::model::transfer::are_shipped;
+use crate::model::write_fence::WriteFence;
 use crate::protocol::blocking::{QueuePosition, Rank};
 use crate::protocol::checkpoints::{Alignment, GroupRevisions};
 use crate::protocol::effects::Effects;
@@ -144,6 +145,8 @@ pub(crate) enum Request {
     Follow { after: u64, revision_min: u64 },
     /// Like `Records`, up to the name `end`. It is sent only with `JobContext::has_release_0_6`.
     RecordsBefore { first: u16, from: Name, end: Name },
+    /// See [`Call::Close`](crate::feed::Call::Close).
+    Close(WriteFence),
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -191,6 +194,7 @@ pub(crate) enum Reply {
 impl Reply {
     pub(crate) fn to_bytes(&self) -> Bytes {
         match self {
+            Self::Granted(grant) if grant.fence.0 > 0 => encode(&(self, &grant.appendix, grant.outage_ms, grant.fence)),
             Self::Granted(grant) if grant.outage_ms > 0 => encode(&(self, &grant.appendix, grant.outage_ms)),
             Self::Granted(grant) if grant.appendix != Appendix::default() => encode(&(self, &grant.appendix)),
             _ => encode(self),
@@ -204,7 +208,11 @@ impl Reply {
             (Self::Granted(mut grant), rest) => {
                 let (appendix, rest) = postcard::take_from_bytes(rest).ok()?;
                 grant.appendix = appendix;
-                grant.outage_ms = if rest.is_empty() { 0 } else { decode(rest)? };
+                if !rest.is_empty() {
+                    let (outage_ms, rest) = postcard::take_from_bytes(rest).ok()?;
+                    grant.outage_ms = outage_ms;
+                    grant.fence = if rest.is_empty() { WriteFence(0) } else { decode(rest)? };
+                }
                 Some(Self::Granted(grant))
             }
             _ => None,
@@ -297,7 +305,7 @@ impl Request {
             Self::Renew(_) | Self::Confirm(_) | Self::End { .. } | Self::Outcome(_) | Self::Forget(_) => true,
             Self::HasScripts(shas) => shas.len() <= SHAS_MAX,
             Self::KeepScript(script) => script.is_valid(),
-            Self::GetScript(_) | Self::Leave(_) => true,
+            Self::GetScript(_) | Self::Leave(_) | Self::Close(_) => true,
             Self::Piece { .. } | Self::Serves | Self::TakeMappedSlots | Self::CheckpointPermit | Self::IsAligned => {
                 true
             }

@@ -7,6 +7,7 @@ use bytes::Bytes;
 
 use crate::model::names;
 use crate::model::slots::SlotRange;
+use crate::model::write_fence::WriteFence;
 use crate::mutants::{Mutant, active};
 use crate::state::group::record::{RetainedCopy, UNALIGNED};
 use crate::state::group::{Group, OrphanedRange};
@@ -22,6 +23,18 @@ impl State {
         let serves = self.root.has_slots() && self.scope.held_locks().is_none() && !self.awaits_slots();
         if serves && (self.root.has_slot_names || !context.is_wall_clock_skewed) {
             (self.root.calendar_shift_ms).get_or_insert(context.wall_ms.wrapping_sub(context.time_ms));
+        }
+    }
+
+    #[inline]
+    pub(crate) fn fence(&self) -> WriteFence {
+        self.root.fence.max(self.context.fence)
+    }
+
+    /// Stores a fence in the root, where later leaders find it whatever their nodes have heard.
+    pub(crate) fn store_fence(&mut self, fence: WriteFence) {
+        if !active(Mutant::FenceUnstored) {
+            self.root.fence = self.root.fence.max(fence);
         }
     }
 

@@ -13,6 +13,7 @@ use crate::model::root::{Outages, Root};
 use crate::model::slots::{SLOTS, slot_of};
 use crate::model::statistics::Statistics;
 use crate::model::transfer::is_shipped;
+use crate::model::write_fence::WriteFence;
 use crate::mutants::{Mutant, active};
 use crate::protocol::effects::Effects;
 use crate::protocol::grant::Grant;
@@ -103,6 +104,10 @@ impl HeldLocks {
 
     pub(crate) fn is_full(&self) -> bool {
         self.each(|grant| grant.is_full).any(|is_full| is_full)
+    }
+
+    pub(crate) fn fence(&self) -> WriteFence {
+        self.each(|grant| grant.fence).max().unwrap_or_default()
     }
 
     pub(crate) fn is_unaligned(&self) -> bool {

@@ -18,6 +18,16 @@ impl Tx {
         self.state().write_set.may_write
     }
 
+    /// Fails if the bucket is read-only. A language calls this before an operation by which a client may change data.
+    #[inline]
+    pub fn check_open(&self) -> Result<()> {
+        if self.state().fence().is_closed() {
+            Err(Error::ReadOnly)
+        } else {
+            Ok(())
+        }
+    }
+
     /// Runs one operation, also from within another one. What it writes gets a new revision. If it fails, it has
     /// written nothing.
     pub async fn operation<T, E>(

@@ -360,7 +360,11 @@ impl<'a> Replay<'a> {
                     return Ok(());
                 }
                 _ if queued.iter().any(|reply| error_in(reply).is_some()) => queued,
-                Reply::Error(error) if error.starts_with(b"DISKFULL") || error.starts_with(b"OOM") => {
+                Reply::Error(error)
+                    if ["DISKFULL", "OOM", "READONLY"]
+                        .iter()
+                        .any(|code| error.starts_with(code.as_bytes())) =>
+                {
                     return Err(Failure::local("refused", String::from_utf8_lossy(&error)));
                 }
                 error if batch.len() == 1 => vec![error],

@@ -235,7 +235,11 @@ impl Loading<'_> {
     /// loaded.
     fn count(&mut self, key: &Bytes, is_last: bool, reply: Reply, is_repeated: bool) -> Result<(), Failure> {
         match error_in(&reply) {
-            Some(error) if ["DISKFULL", "OOM", "NOPERM"].iter().any(|code| error.starts_with(code)) => {
+            Some(error)
+                if ["DISKFULL", "OOM", "NOPERM", "READONLY"]
+                    .iter()
+                    .any(|code| error.starts_with(code)) =>
+            {
                 return Err(Failure::local("refused", error));
             }
             Some(error) => {

@@ -33,7 +33,7 @@ const ATTEMPT: u16 = u16::MAX;
 pub(crate) struct Importing {
     meta: Meta,
     /// The checked target of the first record.
-    plan: CheckedTarget,
+    pub(super) plan: CheckedTarget,
     size: QuorumSize,
     read_size: QuorumSize,
     /// In key order.

@@ -2,7 +2,7 @@
 //! top to bottom: how it starts, how it handles each reply, how it ends.
 
 use crate::available::coordinator::lifecycle::{Meta, OperationProgress};
-use crate::base::id::NodeId;
+use crate::base::id::{BucketId, NodeId};
 use crate::model::command::Command;
 use crate::model::outcome::Failure;
 use crate::site::Site;
@@ -98,6 +98,16 @@ impl Operation {
             Self::Import(operation) => operation.on(event, site),
             Self::Repair(operation) => operation.on(event, site),
             Self::Fold(operation) => operation.on(event, site),
+        }
+    }
+
+    /// The bucket to which this node writes for a client.
+    pub(crate) fn written_bucket(&self) -> Option<BucketId> {
+        match self {
+            Self::Put(put) => Some(put.plan.bucket.id),
+            Self::Update(update) if !update.is_fenced => Some(update.plan.bucket.id),
+            Self::Import(import) => Some(import.plan.bucket.id),
+            _ => None,
         }
     }
 

@@ -43,7 +43,7 @@ static NO_FIELDS: Want = Want::Fields(Vec::new());
 #[derive(Debug)]
 pub(crate) struct Putting {
     meta: Meta,
-    plan: CheckedTarget,
+    pub(super) plan: CheckedTarget,
     command: command::Put,
     /// What the read before the put has found.
     base: Option<Arc<Record>>,

@@ -32,7 +32,7 @@ use crate::model::bucket::Conflict;
 use crate::model::causality::{LwwRecord, Timestamp};
 use crate::model::command::{Command, UpdateKey};
 use crate::model::keyspace::{self, Chain, NextTimestamp, Resets, Update, Want};
-use crate::model::outcome::{Answered, Failure, Outcome};
+use crate::model::outcome::{Answered, Cause, Failure, Outcome};
 use crate::model::quorum::{QuorumSize, Tally};
 use crate::model::storage::Space;
 use crate::protocol::message::Refusal;
@@ -47,7 +47,9 @@ use crate::site::step_aside::Role;
 pub(crate) struct Updating {
     meta: Meta,
     command: UpdateKey,
-    plan: CheckedTarget,
+    pub(super) plan: CheckedTarget,
+    /// The bucket was read-only when the update began, so it is a program that may only read.
+    pub(super) is_fenced: bool,
     read_size: QuorumSize,
     /// The name of the key's lock: the prefix that all its records share.
     group: Bytes,
@@ -100,6 +102,7 @@ impl Updating {
         validate::one_step(&want)?;
         let mut op = Box::new(Self {
             group: Bytes::copy_from_slice(plan.key.group()),
+            is_fenced: plan.bucket.fence.is_closed(),
             meta,
             command,
             plan,
@@ -254,8 +257,11 @@ impl Updating {
 
     fn read(&mut self, site: &mut Site) -> OperationProgress {
         self.stage = Stage::Reading;
-        self.coalesced
-            .choose(&self.command, self.meta.deadline, site, &self.group);
+        // A program that only reads must not share the refusal of one that writes.
+        if !self.is_fenced {
+            self.coalesced
+                .choose(&self.command, self.meta.deadline, site, &self.group);
+        }
         self.want = self.coalesced.want(keyspace::want_of(&self.command.update));
         let sources = Sources {
             // A fallback with a hint for one of the updates may lack what another needs.
@@ -375,6 +381,8 @@ impl Updating {
         if writes.is_empty() && standing.is_empty() {
             gathering.repair(site);
             return self.answer(gathering.answered, site);
+        } else if self.is_fenced {
+            return self.fail(Failure::refused(Cause::ReadOnly), site);
         }
         self.coalesced.tell_too_early(site);
         // If several rounds have read a record, the first one's state is taken: the update was computed on it.
@@ -415,6 +423,9 @@ impl Updating {
             gathering.repair(site);
             return self.answer(gathering.answered, site);
         };
+        if self.is_fenced {
+            return self.fail(Failure::refused(Cause::ReadOnly), site);
+        }
         self.stage = Stage::Writing;
         let attempt = self.round.begin(&self.plan);
         let changes = vec![(self.plan.key.clone(), Change::Put(Box::new(put)))];

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::{Hint, Hints, RETRY_MS};
-use crate::base::id::{NodeId, Place};
+use crate::base::id::{BucketId, NodeId, Place};
 use crate::base::mutants::{Mutant, active};
 use crate::cluster::{Cluster, Part};
 use crate::model::key::RecordKey;
@@ -23,6 +23,16 @@ impl Hints {
             .values()
             .filter_map(|of_replica| of_replica.range(&head..).next());
         firsts.any(|first| is_of_it(first.0)) || self.forgetting.values().any(|forgotten| is_of_it(&forgotten.1))
+    }
+
+    /// True if a hint for a key of this bucket is kept, or is being stored.
+    pub(crate) fn has_of(&self, bucket: BucketId) -> bool {
+        let head = RecordKey::new(bucket, 0, &[], &[]);
+        let mut firsts = self
+            .kept
+            .values()
+            .filter_map(|of_replica| of_replica.range(&head..).next());
+        firsts.any(|(key, _)| key.bucket() == bucket)
     }
 
     /// True if there is no hint for a place and none in flight can still be accepted, because the receiver's session

@@ -33,6 +33,7 @@ const SIBLINGS: u32 = 16;
 const RESULT_TOO_LARGE: u32 = 17;
 const UNAVAILABLE: u32 = 18;
 const NO_MEMORY: u32 = 19;
+const READ_ONLY: u32 = 20;
 
 /// The prost form of a forwarded command's outcome.
 pub(super) fn pack(reply: &ForwardReply) -> Result<v1::ForwardReply, EncodeError> {
@@ -138,6 +139,7 @@ fn pack_failure(failure: &Failure) -> v1::Failed {
         // Only the client's own node refuses for a quota.
         Cause::NoMemory | Cause::TooManyRequests { .. } => NO_MEMORY,
         Cause::DiskFull | Cause::Full { .. } => DISK_FULL,
+        Cause::ReadOnly => READ_ONLY,
         Cause::RequestIdReused => REQUEST_ID_REUSED,
         Cause::WrongType => WRONG_TYPE,
         Cause::Siblings => SIBLINGS,
@@ -176,6 +178,7 @@ fn unpack_failure(failed: &v1::Failed) -> Result<Failure, WireError> {
         NO_SUCH_BUCKET => Cause::NoSuchBucket,
         NO_MEMORY => Cause::NoMemory,
         DISK_FULL => Cause::DiskFull,
+        READ_ONLY => Cause::ReadOnly,
         REQUEST_ID_REUSED => Cause::RequestIdReused,
         WRONG_TYPE => Cause::WrongType,
         SIBLINGS => Cause::Siblings,

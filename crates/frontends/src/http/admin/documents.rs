@@ -76,6 +76,7 @@ impl BucketView {
             },
             split: (bucket.splitting != Splitting::AsSet).then_some(bucket.groups > 0),
             pipeline_order: (bucket.pipeline_order == PipelineOrder::Key).then_some(OrderScope::Key),
+            read_only: bucket.fence.is_closed().then_some(true),
             placement: PlacementView::of(ring.cluster().wanted_by(bucket.id)),
             items: None,
             bytes: None,

@@ -82,6 +82,9 @@ pub struct BucketView {
     /// Which commands of a Redis pipeline keep their order. It is left out for `connection`, the default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pipeline_order: Option<OrderScope>,
+    /// True if the bucket refuses writes. It is left out otherwise.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub read_only: Option<bool>,
     /// Where the replicas are placed.
     pub placement: PlacementView,
     /// How many items a table or an index has.
@@ -248,6 +251,9 @@ pub struct BucketSettings {
     /// With `key`, the groups of a split bucket work on a Redis pipeline side by side.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub pipeline_order: Option<OrderScope>,
+    /// Makes the bucket refuse writes, or take them again. With true, the answer comes once all writes have ended.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub read_only: Option<bool>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub placement: Option<PlacementView>,
 }

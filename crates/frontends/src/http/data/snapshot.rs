@@ -97,6 +97,9 @@ impl Reading {
 pub(crate) fn raise(name: &str, query: &Query, request: &Request<'_>) -> Result<Planned, Problem> {
     let bucket = request.bucket(name)?;
     check_has_keys(&bucket)?;
+    if bucket.fence.is_closed() {
+        return Err(failed(Failure::refused(torc_core::model::outcome::Cause::ReadOnly)));
+    }
     let revision = query.from.unwrap_or(0);
     if revision > RAISED_MAX {
         return Err(Problem::bad_request(format!(

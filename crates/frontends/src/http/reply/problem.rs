@@ -377,6 +377,7 @@ impl From<Failure> for Problem {
                 retry_after_ms: Some(retry_after_ms),
                 ..Self::new(Code::Busy, crate::quotas::too_many_requests(limit, retry_after_ms))
             },
+            Cause::ReadOnly => Self::new(Code::Unavailable, torc_txn::READ_ONLY),
             Cause::Full { limit } => Self::new(Code::DiskFull, crate::quotas::full(limit)),
             Cause::NoMemory => Self {
                 retry_after_ms: Some(NO_MEMORY_RETRY_AFTER_MS),

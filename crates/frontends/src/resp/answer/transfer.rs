@@ -7,7 +7,7 @@ use bytes::Bytes;
 use torc_core::base::id::BucketId;
 use torc_core::base::limits::TIMEOUT_MS_REDIS;
 use torc_core::model::command::{Call, Command, Options};
-use torc_core::model::outcome::Outcome;
+use torc_core::model::outcome::{Cause, Failure, Outcome};
 use torc_redis::RedisReplies as _;
 use torc_redis::{JobBuilder, Reply};
 
@@ -93,13 +93,7 @@ impl Transfer {
         let mut replies = match (outcome, self.stage) {
             (Outcome::Replies(replies, _), _) => replies.decode().ok_or(MISFIT)?,
             (Outcome::Failed(failure), Stage::Dump | Stage::Restore) => return Err(of_failure(&failure)),
-            (Outcome::Failed(failure), _) => {
-                return Err(format!(
-                    "UNKNOWN the key was copied, and may still be in both places: {}",
-                    of_failure(&failure)
-                )
-                .into());
-            }
+            (Outcome::Failed(failure), _) => return Err(after_copy(&of_failure(&failure))),
             _ => return Err(MISFIT.into()),
         };
         if let (Stage::Restore, Destination::Server(_)) = (self.stage, &self.destination) {
@@ -114,6 +108,9 @@ impl Transfer {
                 return Ok(Next::Ask(command, self.at(Stage::TakeBack)));
             }
             (Some(Reply::NilArray), _) => return Err(IN_BOTH_PLACES.into()),
+            (Some(reply), Stage::Delete(_) | Stage::TakeBack) if let Some(error) = error_in(&reply) => {
+                return Err(after_copy(&error));
+            }
             (other, _) => return Err(other.as_ref().and_then(error_in).unwrap_or(MISFIT.into()).into()),
         };
         match (self.stage, replies.iter().find_map(error_in)) {
@@ -137,6 +134,10 @@ impl Transfer {
     }
 
     fn on_dumps(mut self: Box<Self>, replies: &[Reply], cx: &mut AnswerContext<'_>) -> Result<Next, Cow<'static, str>> {
+        let source = cx.host.catalog().bucket(self.source);
+        if !self.keeps_source && source.is_some_and(|source| source.fence.is_closed()) {
+            return Err(of_failure(&Failure::refused(Cause::ReadOnly)));
+        }
         let mut restores = Vec::new();
         for (key, found) in std::mem::take(&mut self.keys).into_iter().zip(replies.chunks(3)) {
             let [Reply::Bulk(payload), Reply::Integer(ttl_ms), Reply::Integer(revision)] = found else {
@@ -239,4 +240,9 @@ fn deletion(bucket: BucketId, keys: &[Bytes], revision: u64) -> Command {
 fn error_in(reply: &Reply) -> Option<String> {
     let Reply::Error(line) = reply else { return None };
     Some(String::from_utf8_lossy(line).into_owned())
+}
+
+/// The error for a deletion that has failed after its key was copied.
+fn after_copy(error: &str) -> Cow<'static, str> {
+    format!("UNKNOWN the key was copied, and may still be in both places: {error}").into()
 }

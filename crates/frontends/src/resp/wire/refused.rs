@@ -75,6 +75,7 @@ pub(crate) fn of_failure(failure: &Failure) -> Cow<'static, str> {
         // `Unavailable` is transient, like a lack of replicas, and clients that retry recognise that by the prefix.
         Cause::NotEnoughReplicas { .. } | Cause::Deadline { .. } | Cause::Unavailable(_) => "NOREPLICAS",
         Cause::DiskFull => "DISKFULL",
+        Cause::ReadOnly => "READONLY",
     };
     format!("{prefix} {}", words(&failure.cause)).into()
 }
@@ -118,6 +119,7 @@ fn words(cause: &Cause) -> Cow<'static, str> {
         Cause::DiskFull => {
             "the disks of all replicas of the key are full, or their memory buckets, or they lack files".into()
         }
+        Cause::ReadOnly => torc_txn::READ_ONLY.into(),
         Cause::Full { limit } => full(*limit).into(),
         Cause::TooManyRequests { limit, retry_after_ms } => too_many_requests(*limit, *retry_after_ms).into(),
         Cause::RequestIdReused => "the request id was used for another request".into(),

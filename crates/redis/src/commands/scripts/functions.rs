@@ -47,6 +47,7 @@ pub(crate) async fn call(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
 
 pub(crate) async fn function(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     match (words[1].shown().to_ascii_lowercase().as_str(), &words[2..]) {
+        ("load" | "restore" | "delete" | "flush", _) if let Err(closed) = tx.check_open() => Err(closed.into()),
         ("load" | "restore", _) if tx.context().is_full => Err(Error::FULL),
         ("load", [options @ .., text]) => load(tx, options, text).await,
         ("delete", [name]) => Library::delete(tx, name)

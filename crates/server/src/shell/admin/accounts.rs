@@ -6,7 +6,6 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::oneshot;
 use torc_core::access::TABLE_PREFIX;
 use torc_core::base::id::GroupId;
 use torc_core::model::bucket::{Stored, TABLES_BUCKET_ID};
@@ -15,7 +14,6 @@ use torc_dynamodb::{TableNames, inventory};
 use torc_frontends::dynamodb::command;
 use torc_frontends::http::api::BucketMode;
 
-use crate::shell::engine::waiters::Waiter;
 use crate::shell::measures::tables::entries_in;
 use crate::shell::state::Shell;
 
@@ -77,11 +75,9 @@ async fn follow_all_tables(shell: Rc<Shell>) {
 /// The items of each table, and its bytes with those of its global indexes. A long list of tables may lack some sizes.
 async fn sizes_of(shell: &Shell, tables: Option<&[TableNames]>) -> Option<BTreeMap<Arc<str>, Option<Stored>>> {
     let command = command(shell.shared.ring().catalog(), inventory(tables).job, Options::default()).ok()?;
-    let (sender, outcome) = oneshot::channel();
-    shell.engine.borrow_mut().begin_turn();
-    shell.engine.borrow_mut().request(command, Waiter::Task(sender));
+    let outcome = shell.request(command).await?;
     let mut sizes = BTreeMap::<Arc<str>, Option<Stored>>::new();
-    for entry in entries_in(Ok(outcome.await.ok()?)).ok()? {
+    for entry in entries_in(Ok(outcome)).ok()? {
         let table = entry.name.strip_prefix(TABLE_PREFIX)?.split('/').next()?;
         let keys = if entry.mode == BucketMode::Table {
             entry.items

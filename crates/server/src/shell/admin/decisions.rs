@@ -67,6 +67,7 @@ fn act(shell: &Shell, action: Action) {
     match action {
         Action::Propose(command) => engine.propose(command),
         Action::PollGroups => engine.poll_groups(),
+        Action::PollWrites(bucket) => engine.poll_writes(bucket),
         Action::Rescue(lost) => engine.rescue(lost),
     }
 }

@@ -210,6 +210,7 @@ fn is_as_listed(bucket: &Bucket, listed: &Bucket) -> bool {
         groups: bucket.groups,
         splitting: bucket.splitting,
         pipeline_order: bucket.pipeline_order,
+        fence: bucket.fence,
         ..listed.clone()
     };
     *bucket == completed

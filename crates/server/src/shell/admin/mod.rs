@@ -2,6 +2,7 @@
 //! where partitions move. All changes go through the cluster group, the Raft group that holds the cluster's state.
 
 mod accounts;
+mod closing;
 pub mod decisions;
 mod listed_buckets;
 mod orders;

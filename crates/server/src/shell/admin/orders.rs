@@ -14,7 +14,7 @@ use torc_frontends::http::api::BucketMode;
 use torc_frontends::http::{BucketChange, BucketView, Code, HttpReply, Order, PlanView, Problem};
 
 use crate::shell::admin::decisions::{DECISION_TIME_MAX, drive, drive_change, undecided};
-use crate::shell::admin::{rescue, upgrade};
+use crate::shell::admin::{closing, rescue, upgrade};
 use crate::shell::state::Shell;
 
 /// Plans are made one at a time, however many clients ask: a large one takes a processor for seconds.
@@ -139,8 +139,16 @@ pub(super) fn revision_stamp(shell: &Shell) -> impl Fn(&mut Bucket, &Cluster) + 
 async fn put_bucket(shell: &Shell, bucket: Box<BucketChange>) -> Result<HttpReply, Problem> {
     let name = bucket.name.clone();
     let stamp = revision_stamp(shell);
+    let read_only = bucket.read_only();
+    let now = shell.shared.agreed_wall(shell.shared.clock.now());
     let make = move |cluster: &Cluster, _: &LivenessView| {
         let mut command = bucket.command(cluster)?;
+        if let Command::Create { bucket, .. } | Command::Adjust { bucket, .. } = &mut command
+            && let Some(is_read_only) = read_only
+        {
+            (cluster.set_read_only(bucket, is_read_only, now))
+                .map_err(|flaw| Problem::bad_request(flaw.to_string()))?;
+        }
         if let Command::Create { bucket, .. } = &mut command {
             stamp(bucket, cluster);
         }
@@ -171,6 +179,9 @@ async fn put_bucket(shell: &Shell, bucket: Box<BucketChange>) -> Result<HttpRepl
     }
     let bucket = ring.catalog().named(&name);
     let bucket = bucket.ok_or_else(|| undecided("it was decided, but this node does not have the bucket now"))?;
+    if read_only == Some(true) {
+        closing::close(shell, bucket).await?;
+    }
     let mut reply = HttpReply::document(&BucketView::of(bucket, &ring));
     if matches!(answer, Answer::Bucket(_)) {
         reply.status = StatusCode::CREATED;

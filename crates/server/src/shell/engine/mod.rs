@@ -366,6 +366,12 @@ impl Engine {
         self.step(Input::PollGroups);
     }
 
+    /// Asks all nodes what they may still write to a bucket. Their answers come later.
+    pub fn poll_writes(&mut self, bucket: torc_core::base::id::BucketId) {
+        self.begin_turn();
+        self.step(Input::PollWrites(bucket));
+    }
+
     /// Asks the cluster group for a decision. The proposal may get lost.
     pub fn propose(&mut self, command: cluster::Command) {
         self.begin_turn();

@@ -5,7 +5,6 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
-use tokio::sync::oneshot;
 use torc_core::base::id::{BucketId, GroupId};
 use torc_core::model::bucket::Api;
 use torc_core::model::command::{Call, Command, Options};
@@ -13,7 +12,6 @@ use torc_core::model::outcome::Outcome;
 use torc_etcd::{Error, Reply, Result, Summary};
 use torc_txn::Job;
 
-use crate::shell::engine::waiters::Waiter;
 use crate::shell::state::Shell;
 
 const ASK_EVERY: Duration = Duration::from_secs(1);
@@ -109,14 +107,8 @@ async fn summary(shell: &Shell, bucket: BucketId, job: Job) -> Result<Summary> {
         wait_ms: 0,
         options,
     };
-    let (sender, outcome) = oneshot::channel();
-    shell.engine.borrow_mut().begin_turn();
-    shell
-        .engine
-        .borrow_mut()
-        .request(Command::Call(call), Waiter::Task(sender));
-    match outcome.await {
-        Ok(Outcome::Replies(replies, _)) => Reply::of(&replies)?.decode(),
+    match shell.request(Command::Call(call)).await {
+        Some(Outcome::Replies(replies, _)) => Reply::of(&replies)?.decode(),
         _ => Err(Error::NO_LEADER),
     }
 }

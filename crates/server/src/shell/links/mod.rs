@@ -477,6 +477,7 @@ fn bytes_max(message: &Message, bytes: usize, queue_bytes_max: usize) -> Option<
         | Message::Gossip(_)
         | Message::StepAside(_)
         | Message::Quotas(_)
+        | Message::Closing(_)
         | Message::AntiEntropy(_)
         | Message::TombstoneGc(_)
         | Message::Raft(..)

@@ -9,10 +9,14 @@ use std::cell::RefCell;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use tokio::sync::oneshot;
 use torc_core::base::time::Time;
+use torc_core::model::command::Command;
+use torc_core::model::outcome::Outcome;
 use torc_frontends::http::FaultSet;
 
 use crate::shell::engine::Engine;
+use crate::shell::engine::waiters::Waiter;
 use crate::shell::measures::history;
 use crate::shell::shared::SharedState;
 use relays::Relays;
@@ -40,6 +44,14 @@ pub struct Shell {
 }
 
 impl Shell {
+    /// Runs a command of the node's own; `None` if the node stops first.
+    pub async fn request(&self, command: Command) -> Option<Outcome> {
+        let (sender, outcome) = oneshot::channel();
+        self.engine.borrow_mut().begin_turn();
+        self.engine.borrow_mut().request(command, Waiter::Task(sender));
+        outcome.await.ok()
+    }
+
     /// Remembers that a peer has just refused this node's handshake.
     pub fn record_turned_away(&self, why: String) {
         self.turned_away.replace(Some((self.shared.clock.time(), why)));

@@ -77,6 +77,10 @@ fn a_bucket_keeps_its_settings_and_its_quorums_fit_fewer_copies() {
         bucket
     };
     let [mut counted, sized] = buckets.map(|(name, _)| shown(&old, name));
+    // The copies must not be read-only.
+    for (name, _) in buckets {
+        run(&old, &format!("bucket set {name} --read-only yes"));
+    }
     let id = back_up(&old);
     drop(old);
 
@@ -90,6 +94,7 @@ fn a_bucket_keeps_its_settings_and_its_quorums_fit_fewer_copies() {
     assert_eq!(buckets.map(|(name, _)| shown(&new, name)), [counted, sized]);
     for (name, _) in buckets {
         assert_eq!(new[0].get(&format!("/v1/kv/{name}/k")).expect(200).body.len(), 500);
+        new[0].ask("PUT", &format!("/v1/kv/{name}/new"), &[], b"v").expect(204);
     }
     let databases = new[0].json("/v1/cluster")["databases"].take();
     assert_eq!([&databases["1"], &databases["3"]], ["strong", "db.3"]);

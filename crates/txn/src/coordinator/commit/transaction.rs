@@ -298,6 +298,9 @@ impl Transaction {
             is_unlogged: locks.mode == LockMode::Passing,
             ..link.state().context
         };
+        if !active(Mutant::TransactionIgnoresFence) {
+            context.fence = context.fence.max(locks.fence());
+        }
         if locks.has_feed() {
             // The change feed logs each write a second time.
             context.limits.writes_bytes /= 2;

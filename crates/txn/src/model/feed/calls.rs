@@ -13,6 +13,7 @@ use crate::model::job::{FEED_LANGUAGE, Job, JobWriter, Replies};
 use crate::model::names::{Name, is_name};
 use crate::model::page::Page;
 use crate::model::root::Root;
+use crate::model::write_fence::WriteFence;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Call {
@@ -49,6 +50,9 @@ pub enum Call {
     Checkpoint,
     /// Makes all later revisions higher than this one, which is at most [`RAISED_MAX`]. Answers nothing.
     Raise(u64),
+    /// Stores the fence of a read-only bucket in every group. It answers nothing, and only once all transactions that
+    /// began without the fence have ended.
+    Close(WriteFence),
 }
 
 /// Revisions up to this one are exact as numbers of Lua and JavaScript.
@@ -139,6 +143,7 @@ impl Call {
             Self::Mark { kept_ms } => put_numbers(out, &[9, *kept_ms]),
             Self::Follow(from) => put_numbers(out, &[10, from.revision, from.part.into()]),
             Self::Raise(revision) => put_numbers(out, &[11, *revision]),
+            Self::Close(fence) => put_numbers(out, &[13, fence.0]),
             Self::PageBefore { from, end } => {
                 out.push(12);
                 put_bytes(out, end);
@@ -155,7 +160,7 @@ impl Call {
             Some(Self::Mark { kept_ms }) => Some(Self::Watch { kept_ms }.job()),
             Some(Self::Follow(from)) => Some(Self::Read(from).job()),
             Some(Self::PageBefore { from, .. }) => Some(Self::Page(from).job()),
-            Some(Self::Raise(_)) => None,
+            Some(Self::Raise(_) | Self::Close(_)) => None,
             _ => Some(job),
         }
     }
@@ -191,6 +196,7 @@ impl Call {
                 end: body.bytes().filter(|end| is_name(end))?,
                 from: body.rest(),
             },
+            13 => Self::Close(WriteFence(body.counter()?)),
             _ => return None,
         };
         (body.is_empty() && call.may_write() == job.may_write()).then_some(call)
@@ -199,7 +205,7 @@ impl Call {
     fn may_write(&self) -> bool {
         match self {
             Self::Mark { kept_ms } | Self::Watch { kept_ms } | Self::Open { kept_ms } => *kept_ms > 0,
-            Self::Load { .. } | Self::Finish { .. } | Self::Raise(_) => true,
+            Self::Load { .. } | Self::Finish { .. } | Self::Raise(_) | Self::Close(_) => true,
             Self::Read(_)
             | Self::Follow(_)
             | Self::Page(_)

@@ -150,6 +150,7 @@ fn cause() -> impl Strategy<Value = Cause> {
         answers().prop_map(|(needed, answered, n)| Cause::NotEnoughReplicas { needed, answered, n }),
         answers().prop_map(|(needed, answered, n)| Cause::Deadline { needed, answered, n }),
         Just(Cause::DiskFull),
+        Just(Cause::ReadOnly),
         Just(Cause::RequestIdReused),
         Just(Cause::WrongType),
         ".{0,9}".prop_map(Cause::Redis),
@@ -393,6 +394,19 @@ fn message() -> impl Strategy<Value = Message> {
                 bytes,
                 partitions,
             }])
+        }),
+        any::<(u32, u64, Option<(u64, bool, bool)>)>().prop_map(|(bucket, poll, state)| {
+            use crate::protocol::closing::{ClosingMessage, WriteState};
+            let state = state.map(|(fence, is_writing, has_hints)| WriteState {
+                fence,
+                is_writing,
+                has_hints,
+            });
+            Message::Closing(ClosingMessage {
+                bucket: crate::base::id::BucketId(bucket),
+                poll,
+                state,
+            })
         }),
         gossip_message().prop_map(Message::Gossip),
         anti_entropy().prop_map(Message::AntiEntropy),

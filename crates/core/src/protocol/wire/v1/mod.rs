@@ -30,7 +30,7 @@ pub(super) struct Packet {
     pub(super) session: u64,
     #[prost(
         oneof = "Body",
-        tags = "8,9,10,11,12,13,14,15,16,17,18,19,20,21,22,23,24,25,26,27,28,29,34,35,36"
+        tags = "8,9,10,11,12,13,14,15,16,17,18,19,20,21,22,23,24,25,26,27,28,29,34,35,36,37"
     )]
     pub(super) body: Option<Body>,
 }
@@ -92,6 +92,9 @@ pub(super) enum Body {
     /// Encoded by `base::packed`.
     #[prost(bytes = "bytes", tag = "36")]
     Quotas(Bytes),
+    /// Encoded by `base::packed`.
+    #[prost(bytes = "bytes", tag = "37")]
+    Closing(Bytes),
 }
 
 #[derive(Clone, PartialEq, prost::Message)]

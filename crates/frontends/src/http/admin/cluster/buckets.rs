@@ -105,6 +105,13 @@ impl BucketChange {
         }
     }
 
+    /// `Some` if the request makes the bucket read-only, or opens it. [`Self::command`] leaves that to its caller, who
+    /// knows the date.
+    #[must_use]
+    pub fn read_only(&self) -> Option<bool> {
+        self.settings.read_only
+    }
+
     /// The command that changes a table's quota, which the tables' bucket keeps under the table's name.
     fn to_limit(&self, table: &str, cluster: &Cluster) -> Result<Command, Problem> {
         let found = cluster
