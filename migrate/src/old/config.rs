@@ -168,6 +168,7 @@ fn usual(id: u32, name: &str, mode: Mode, conflict: Conflict) -> Bucket {
         restore: 0,
         groups: 0,
         pipeline_order: PipelineOrder::Connection,
+        splitting: Default::default(),
         fence: Default::default(),
         is_hidden: false,
         id: BucketId(id),
