@@ -107,6 +107,7 @@ pub struct Settings {
     pipeline_order: Option<String>,
     /// Refuse all writes. The command ends once those that were under way have ended [new buckets: no]
     #[arg(long, value_name = "yes|no", value_parser = clap::builder::BoolishValueParser::new())]
+    #[arg(hide_possible_values = true)]
     read_only: Option<bool>,
     /// Take writes whenever a node can, or only what a majority agrees on [new buckets: available]
     #[arg(long, value_parser = ["available", "consistent"])]
