@@ -45,7 +45,7 @@ with server("redis-7") as (url, _):
     for number in range(COMMANDS):
         if number == COMMANDS // 2:
             kill_leader()
-            until(lambda: torc.client("DBSIZE") == real.client("DBSIZE"))
+            until(lambda torc=torc: torc.client("DBSIZE") == real.client("DBSIZE"))
             # A subscriber that may have missed a message is disconnected.
             torc = Heard(*URLS)
         command = drawn(draw)
