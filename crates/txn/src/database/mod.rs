@@ -24,6 +24,7 @@ use crate::model::error::Error;
 use crate::model::feed::records::FEED_SIGNAL;
 use crate::model::job::{FEED_LANGUAGE, GROUP_LANGUAGE, Job, LanguageId, Replies};
 use crate::model::limits::KEY_BYTES_MAX;
+use crate::model::name_hasher::NameHasher;
 use crate::model::names::{self, Name};
 use crate::model::page::Fronts;
 use crate::model::redirect::{Obstacle, Redirect};
@@ -279,7 +280,8 @@ impl Database {
         self.running = Some(coroutine);
         let mut state = self.tx.state();
         state.context = context;
-        state.write_set.writes.begin(context.seed);
+        let hasher = (state.table.as_ref()).map_or(NameHasher { seed: context.seed }, Table::hasher);
+        state.write_set.writes.begin(hasher);
         state.scratch.renew();
     }
 

@@ -14,6 +14,7 @@ pub(crate) mod feed;
 pub(crate) mod head;
 pub(crate) mod job;
 pub mod limits;
+pub(crate) mod name_hasher;
 pub mod names;
 pub(crate) mod page;
 pub(crate) mod redirect;

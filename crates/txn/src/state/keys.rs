@@ -51,16 +51,22 @@ impl State {
         self.scratch.encode(write_front, &head.body)
     }
 
+    /// True if `last_head_name` is the name of this key's head.
+    #[inline]
+    pub(crate) fn is_last_head(&self, key: &[u8]) -> bool {
+        let last = &self.write_set.last_head_name;
+        let is_last = last.get(8..) == Some(key) && names::generation_of(last) == self.root.generation();
+        debug_assert!(
+            !is_last || *last == self.root.head_name(key),
+            "the salt has not changed within the job"
+        );
+        is_last
+    }
+
     /// Writes a head, or deletes it for `None`.
     pub(crate) fn write_head(&mut self, key: &[u8], record: Option<Bytes>) {
-        let last = &self.write_set.last_head_name;
-        let name = if last.get(8..) == Some(key) && names::generation_of(last) == self.root.generation() {
-            debug_assert_eq!(
-                *last,
-                self.root.head_name(key),
-                "the salt has not changed within the job"
-            );
-            self.scratch.copy(last)
+        let name = if self.is_last_head(key) {
+            self.scratch.copy(&self.write_set.last_head_name)
         } else {
             self.scratch.copy(&self.root.head_name(key))
         };

@@ -31,7 +31,8 @@ impl State {
     #[inline]
     pub(crate) fn remember_length(&mut self, name: &[u8], length: usize) {
         if self.counts_bytes() {
-            self.write_set.room.lengths.insert(name, length, self.context.seed);
+            let hash = self.write_set.writes.hash(name);
+            self.write_set.room.lengths.insert(hash, length);
         }
     }
 
@@ -55,11 +56,10 @@ impl State {
         let weight = |name: &Name, length: Option<usize>| length.map_or(0, |length| (name.len() + length) as i64);
         let generation = self.root.generation();
         let is_counted = |name: &Name| self.root.is_split || names::generation_of(name) > 0;
-        (self.write_set.writes.iter())
-            .filter(|(name, _)| names::has_weight(name, generation) && is_counted(name) && is_among(name))
-            .map(|(name, record)| {
-                weight(name, record.as_ref().map(Bytes::len))
-                    - weight(name, self.write_set.room.lengths.get(name, self.context.seed))
+        (self.write_set.writes.with_hashes())
+            .filter(|(_, (name, _))| names::has_weight(name, generation) && is_counted(name) && is_among(name))
+            .map(|(hash, (name, record))| {
+                weight(name, record.as_ref().map(Bytes::len)) - weight(name, self.write_set.room.lengths.get(hash))
             })
             .sum()
     }

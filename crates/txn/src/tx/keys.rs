@@ -297,7 +297,11 @@ impl Tx {
             return Some(None);
         }
         let mut state = self.state();
-        let name = state.root.head_name(key);
+        let name = if state.is_last_head(key) {
+            std::mem::take(&mut state.write_set.last_head_name)
+        } else {
+            state.root.head_name(key)
+        };
         let record = state.find_head(&name);
         state.write_set.last_head_name = name;
         record

@@ -38,7 +38,7 @@ pub(crate) struct WriteSet {
     /// The last two heads (main records of keys) that came from the driver. An operation reads a head again when it
     /// writes it.
     pub heads: [(Name, Option<Bytes>); 2],
-    /// The name of the head that was last looked up. Most operations write that head next, and so hash its key once.
+    /// The name of the head that was last looked up. Most operations read it again or write it next.
     pub last_head_name: SmallVec<u8, 64>,
     /// A scan cache: the last page that a nested operation, such as a call of a script, has read forwards.
     pub last_page: LastPage,

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use hashbrown::HashTable;
 use hashbrown::hash_table::Entry;
-use twox_hash::XxHash3_64;
 
 use crate::model::limits::ITEM_BYTES;
+use crate::model::name_hasher::NameHasher;
 use crate::model::names::Name;
 use crate::model::page::{Range, Write};
 
@@ -35,8 +35,7 @@ pub(crate) struct Writes {
     /// The number of the innermost open savepoint; 0 if none is open.
     open: u64,
     bytes: usize,
-    /// The seed of the hashes. Clients don't know it, so they can't choose names that collide.
-    seed: u64,
+    hasher: NameHasher,
     /// How many records the last job wrote.
     last_count: usize,
 }
@@ -66,10 +65,10 @@ pub(crate) struct WritesSavepoint {
 }
 
 impl Writes {
-    /// Begins a job, which has this random seed.
-    pub(crate) fn begin(&mut self, seed: u64) {
+    /// Begins a job.
+    pub(crate) fn begin(&mut self, hasher: NameHasher) {
         if self.records.is_empty() {
-            self.seed = seed;
+            self.hasher = hasher;
         }
     }
 
@@ -81,15 +80,21 @@ impl Writes {
     /// `Some(None)` if the job has deleted the record.
     #[inline]
     pub(crate) fn get(&self, name: &[u8]) -> Option<Option<&Bytes>> {
+        self.get_hashed(name, self.hash(name))
+    }
+
+    /// [`Self::get`], for a name with this [hash](Self::hash).
+    #[inline]
+    pub(crate) fn get_hashed(&self, name: &[u8], hash: u64) -> Option<Option<&Bytes>> {
         if self.records.is_empty() {
             return None;
         }
-        Some(self.records[self.position_of(name, self.hash(name))?].1.as_ref())
+        Some(self.records[self.position_of(name, hash)?].1.as_ref())
     }
 
-    /// In no order.
-    pub(crate) fn iter(&self) -> impl Iterator<Item = &Write> {
-        self.records.iter()
+    /// Each write after the hash of its name, in no order.
+    pub(crate) fn with_hashes(&self) -> impl Iterator<Item = (u64, &Write)> {
+        (self.positions.iter()).map(|&(hash, position)| (hash, &self.records[position]))
     }
 
     /// In the direction of the range.
@@ -233,8 +238,8 @@ impl Writes {
     }
 
     #[inline]
-    fn hash(&self, name: &[u8]) -> u64 {
-        XxHash3_64::oneshot_with_seed(self.seed, name)
+    pub(crate) fn hash(&self, name: &[u8]) -> u64 {
+        self.hasher.hash(name)
     }
 
     #[inline]

@@ -8,9 +8,8 @@ use std::fmt;
 use std::rc::Rc;
 
 use bytes::Bytes;
-use twox_hash::XxHash3_64;
 
-use crate::model::names;
+use crate::model::name_hasher::NameHasher;
 use crate::state::table::open_entry::Position;
 use crate::state::table::segments::Segments;
 use crate::state::table::slot::{Owner, Slot};
@@ -88,17 +87,9 @@ pub(super) struct Slots {
 }
 
 #[inline]
-fn hash_of(seed: u64, owner: Owner, name: &[u8]) -> u64 {
-    match name.get(8..) {
-        Some(key) if names::is_head(name) => hash_of_head(seed, owner, names::generation_of(name), key),
-        _ => XxHash3_64::oneshot_with_seed(seed ^ u64::from(owner.0), name),
-    }
-}
-
-/// The place in a head's name is left out, so that a prefetch need not compute it.
-#[inline]
-fn hash_of_head(seed: u64, owner: Owner, generation: u16, key: &[u8]) -> u64 {
-    XxHash3_64::oneshot_with_seed(seed ^ u64::from(owner.0) ^ (u64::from(generation) << 32), key)
+fn hasher_of(seed: u64, owner: Owner) -> NameHasher {
+    let seed = seed ^ u64::from(owner.0);
+    NameHasher { seed }
 }
 
 /// Bits of a hash that neither a segment nor a bucket is chosen by.
@@ -134,7 +125,7 @@ impl Slots {
                 return;
             }
             let is_orphan = |slot: &mut Slot| !self.stored.contains_key(&slot.owner);
-            let hash = |slot: &Slot| hash_of(self.seed, slot.owner, slot.name());
+            let hash = |slot: &Slot| hasher_of(self.seed, slot.owner).hash(slot.name());
             if let Some(gone) = self.slots.visit_next(is_orphan, hash) {
                 self.records_bytes -= gone.bytes();
             }
@@ -148,14 +139,8 @@ impl Slots {
     }
 
     #[inline]
-    pub(super) fn hash(&self, owner: Owner, name: &[u8]) -> u64 {
-        hash_of(self.seed, owner, name)
-    }
-
-    /// The [hash](Self::hash) of the name of this key's head.
-    #[inline]
-    pub(super) fn hash_of_head(&self, owner: Owner, generation: u16, key: &[u8]) -> u64 {
-        hash_of_head(self.seed, owner, generation, key)
+    pub(super) fn hasher(&self, owner: Owner) -> NameHasher {
+        hasher_of(self.seed, owner)
     }
 
     /// The slot that almost certainly holds the name with this hash. Finding it does not wait for the name's memory.
@@ -169,13 +154,14 @@ impl Slots {
     #[inline]
     pub(super) fn peek(&self, owner: Owner, name: &[u8]) -> Option<&Slot> {
         let is_wanted = |slot: &Slot| slot.owner == owner && slot.name() == name;
-        self.slots.find(self.hash(owner, name), is_wanted)
+        self.slots.find(self.hasher(owner).hash(name), is_wanted)
     }
 
     #[inline]
-    pub(super) fn read(&mut self, owner: Owner, name: &[u8]) -> Option<&Slot> {
+    pub(super) fn read(&mut self, owner: Owner, name: &[u8], hash: u64) -> Option<&Slot> {
+        debug_assert_eq!(hash, self.hasher(owner).hash(name), "the job has the table's hasher");
         let is_wanted = |slot: &Slot| slot.owner == owner && slot.name() == name;
-        let slot = self.slots.find_mut(self.hash(owner, name), is_wanted)?;
+        let slot = self.slots.find_mut(hash, is_wanted)?;
         slot.uses = USES_MAX.min(slot.uses + 1);
         self.hits += 1;
         Some(slot)
@@ -184,7 +170,7 @@ impl Slots {
     /// Keeps a record that was read from the store. The table must not have it.
     pub(super) fn fill(&mut self, owner: Owner, name: &[u8], value: Option<&[u8]>) {
         if name.len() + value.map_or(0, <[u8]>::len) <= self.bytes_max / RECORD_PARTS {
-            let hash = self.hash(owner, name);
+            let hash = self.hasher(owner).hash(name);
             self.insert(hash, Slot::read(owner, check_of(hash), name, value));
         }
     }
@@ -199,7 +185,7 @@ impl Slots {
         value: Option<Bytes>,
         log: impl FnOnce(Option<&[u8]>, Position) -> Position,
     ) {
-        let hash = self.hash(owner, name);
+        let hash = self.hasher(owner).hash(name);
         let Some(slot) = (self.slots).find_mut(hash, |slot| slot.owner == owner && slot.name() == name) else {
             let written_at = log(value.as_deref(), 0);
             return self.insert(hash, Slot::written(owner, check_of(hash), name, value, written_at));
@@ -222,7 +208,7 @@ impl Slots {
         let seed = self.seed;
         let bytes = slot.bytes();
         self.records_bytes += bytes;
-        (self.slots).insert(hash, slot, |slot| hash_of(seed, slot.owner, slot.name()));
+        (self.slots).insert(hash, slot, |slot| hasher_of(seed, slot.owner).hash(slot.name()));
         self.make_room_for(bytes);
     }
 
@@ -247,7 +233,7 @@ impl Slots {
                 Some(stored) if slot.written_at > *stored => false,
                 Some(_) => slot.uses.checked_sub(1).map(|uses| slot.uses = uses).is_none(),
             };
-            let hash = |slot: &Slot| hash_of(self.seed, slot.owner, slot.name());
+            let hash = |slot: &Slot| hasher_of(self.seed, slot.owner).hash(slot.name());
             if let Some(gone) = self.slots.visit_next(must_go, hash) {
                 self.records_bytes -= gone.bytes();
             }

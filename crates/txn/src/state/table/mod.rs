@@ -16,6 +16,7 @@ use std::collections::{BTreeMap, VecDeque};
 use bytes::Bytes;
 
 use crate::model::codec::take_change;
+use crate::model::name_hasher::NameHasher;
 use crate::model::names::{self, Name};
 use crate::model::page::{Page, Range, Write};
 use crate::state::job::scratch::Scratch;
@@ -59,10 +60,16 @@ impl Table {
         }
     }
 
-    /// The record's value, or `Some(None)` if it is absent. `None` means that the store must be asked.
     #[inline]
-    pub(crate) fn get(&self, name: &[u8], scratch: &mut Scratch) -> Option<Option<Bytes>> {
-        Some(self.cache.slots().read(self.owner, name)?.lend(scratch))
+    pub(crate) fn hasher(&self) -> NameHasher {
+        self.cache.slots().hasher(self.owner)
+    }
+
+    /// The record's value, or `Some(None)` if it is absent. `None` means that the store must be asked. `hash` is that
+    /// of the name by [`Self::hasher`].
+    #[inline]
+    pub(crate) fn get(&self, name: &[u8], hash: u64, scratch: &mut Scratch) -> Option<Option<Bytes>> {
+        Some(self.cache.slots().read(self.owner, name, hash)?.lend(scratch))
     }
 
     /// Keeps what the store has answered for a record that [`Self::get`] did not find.
@@ -84,21 +91,14 @@ impl Table {
     /// Brings records into the processor's cache, and returns the positions in `names` of those that the table seems
     /// to lack.
     pub(crate) fn prefetch(&self, names: impl Iterator<Item: AsRef<[u8]>>) -> Vec<usize> {
-        self.prefetch_hashed(
-            names
-                .map(|name| self.cache.slots().hash(self.owner, name.as_ref()))
-                .collect(),
-        )
+        let hasher = self.hasher();
+        self.prefetch_hashed(names.map(|name| hasher.hash(name.as_ref())).collect())
     }
 
     /// [`Self::prefetch`], for the heads of these keys.
     pub(crate) fn prefetch_heads<'a>(&self, generation: u16, keys: impl Iterator<Item = &'a [u8]>) -> Vec<usize> {
-        let slots = self.cache.slots();
-        let hashes = keys
-            .map(|key| slots.hash_of_head(self.owner, generation, key))
-            .collect();
-        drop(slots);
-        self.prefetch_hashed(hashes)
+        let hasher = self.hasher();
+        self.prefetch_hashed(keys.map(|key| hasher.hash_of_head(generation, key)).collect())
     }
 
     /// In a short loop the processor overlaps the cache misses of many records, so each step has its own.

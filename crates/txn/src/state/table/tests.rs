@@ -11,7 +11,8 @@ fn name(number: u64) -> Name {
 }
 
 fn get(table: &Table, number: u64) -> Option<Option<Bytes>> {
-    table.get(&name(number), &mut Scratch::default())
+    let name = name(number);
+    table.get(&name, table.hasher().hash(&name), &mut Scratch::default())
 }
 
 fn limited(bytes_max: u64) -> TableCache {
