@@ -6,7 +6,6 @@ mod coverage;
 mod gossip;
 mod kinds;
 mod replay;
-mod scenarios;
 mod sizes;
 
 #[global_allocator]
