@@ -88,6 +88,8 @@ struct Group {
     cursor: Option<ChangeCursor>,
     /// When any key of the group may last have changed, by the tracker's clock.
     changed_at: u64,
+    /// Another group has reported a flush, which this one has yet to report.
+    is_flush_due: bool,
 }
 
 /// A tracking client of a bucket. With the option BCAST it is told of every changed key under its `prefixes`, and its
@@ -302,10 +304,13 @@ impl Followed {
             }
             _ => first_slot,
         };
-        let missed = SlotRange {
+        let mut missed = SlotRange {
             first: missed_from,
             ..slots
         };
+        if changes.as_ref().is_some_and(|it| self.is_new_flush(first_slot, it)) {
+            missed = SlotRange::ALL;
+        }
         if !missed.is_empty() {
             self.invalidate_slots(missed, now);
         }
@@ -319,6 +324,20 @@ impl Followed {
             listeners.for_each(|member| member.mailbox.invalidate(None));
         }
         next
+    }
+
+    /// True for the first group that reports a flush, so that clients get one message for all keys, as from Redis. A
+    /// leader that has the cursor's list and can't continue it has been flushed, or has had too many changes.
+    fn is_new_flush(&mut self, first_slot: u16, changes: &Changes) -> bool {
+        let Some(group) = self.groups.get_mut(&first_slot) else {
+            return false;
+        };
+        let is_flushed = changes.keys.is_none() && group.cursor.is_some_and(|it| it.list == changes.next.list);
+        let is_new = !std::mem::take(&mut group.is_flush_due) && is_flushed;
+        if is_new {
+            (self.groups.iter_mut()).for_each(|(first, group)| group.is_flush_due = *first != first_slot);
+        }
+        is_new
     }
 
     /// Moves a group's cursor. Returns the first slot of the following group, if that group was not known yet.
@@ -452,6 +471,11 @@ mod tests {
         Some(Changes { keys, next, end })
     }
 
+    fn of_new_leader(end: u16) -> Option<Changes> {
+        let next = ChangeCursor { list: 1, number: 0 };
+        Some(Changes { keys: None, next, end })
+    }
+
     /// It follows two groups, and all keys are cached.
     fn followed() -> Followed {
         let mut followed = Followed::default();
@@ -483,8 +507,26 @@ mod tests {
         followed.on_changes(8_192, changes(None, SLOTS), 3);
         assert_eq!(cached(&followed, 2), ["bc", "bc"]);
         assert_eq!(cached(&followed, 3), ["bc", "bcda"]);
-        followed.on_changes(0, changes(None, 8_192), 4);
+        followed.on_changes(0, of_new_leader(8_192), 4);
         assert_eq!(cached(&followed, 3), ["", "da"]);
+    }
+
+    #[test]
+    fn a_flush_of_two_groups_gives_one_message_for_all_keys() {
+        let mut followed = followed();
+        let mailbox = Arc::new(Mailbox::default());
+        let reader = Member {
+            mailbox: Arc::clone(&mailbox),
+            prefixes: None,
+        };
+        followed.members.insert(1, reader);
+        for now in [2, 4] {
+            followed.on_changes(0, changes(None, 8_192), now);
+            assert_eq!(mailbox.take_invalid(), [None]);
+            followed.on_changes(8_192, changes(None, SLOTS), now + 1);
+            assert_eq!(mailbox.take_invalid(), []);
+            assert_eq!(cached(&followed, now), ["", "bc"]);
+        }
     }
 
     #[test]
