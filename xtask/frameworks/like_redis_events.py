@@ -1,6 +1,7 @@
 """Random commands of Redis 7.2 publish its keyspace events, in its order, to a subscriber of another node."""
 
 import random
+import time
 
 from cluster import URLS, kill_leader, same, until
 from real_redis import Error, Plain, server
@@ -46,7 +47,8 @@ with server("redis-7") as (url, _):
         if number == COMMANDS // 2:
             kill_leader()
             until(lambda torc=torc: torc.client("DBSIZE") == real.client("DBSIZE"))
-            # A subscriber that may have missed a message is disconnected.
+            # Nodes disconnect their subscribers once a peer has been out of reach for 6 s.
+            time.sleep(7)
             torc = Heard(*URLS)
         command = drawn(draw)
         if (found := torc(command)) != (expected := real(command)):
