@@ -148,6 +148,22 @@ groups:
           summary: "an etcd bucket has only a part of its keys, and serves no requests{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
           action: "Wait if `torc load` is running. Otherwise run it again; if the source has changed since, drop the bucket and create it first."
           manual: "docs/guide/etcd.md#move-from-an-etcd"
+      - alert: TorcStandbyBehind
+        expr: torc_finding{finding="standby_behind"} > 0
+        for: 5m
+        labels: { severity: ticket, finding: standby_behind }
+        annotations:
+          summary: "{{ $labels.instance }}: a standby is more than a minute behind its source, or a copy has stood still for that long{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
+          action: "Start `torc load --follow` again, or repair its link to the source. Drop a copy that is no longer wanted."
+          manual: "docs/operations/standby.md#watch-it"
+      - alert: TorcSwitchUnfinished
+        expr: torc_finding{finding="switch_unfinished"} > 0
+        for: 1m
+        labels: { severity: page, finding: switch_unfinished }
+        annotations:
+          summary: "{{ $labels.instance }}: a switch or a conversion has broken off, so its source may serve no requests{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
+          action: "Run `torc bucket switch` or `torc bucket convert` again. With --abort it takes the work back."
+          manual: "docs/operations/standby.md#switch"
       - alert: TorcDatabaseWithoutBucket
         expr: max by (job, bucket) (torc_finding{finding="database_without_bucket"} > 0)
         for: 5m
@@ -178,7 +194,7 @@ groups:
         labels: { severity: ticket, finding: bucket_cannot_split }
         annotations:
           summary: "a consistent bucket of an earlier release outgrows its nodes, and can't split{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
-          action: "Make it read-only, and copy it into a new bucket with `torc export` and `torc import`. If its disks have room for it, raise group_bytes_max."
+          action: "Convert it while it serves: `torc bucket convert NAME`. If its disks have room for it, raise group_bytes_max."
           manual: "docs/guide/split-buckets.md#when-a-bucket-stays-whole"
       - alert: TorcSlotTooLarge
         expr: max by (job, bucket) (torc_finding{finding="slot_too_large"} > 0)

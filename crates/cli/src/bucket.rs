@@ -1,4 +1,4 @@
-//! `torc bucket`: show, create, change and drop buckets.
+//! `torc bucket`: show, create, change, convert, switch and drop buckets.
 
 use std::collections::BTreeMap;
 use std::io::IsTerminal;
@@ -20,6 +20,7 @@ use crate::client::paths::bucket_path;
 use crate::failure::{Failure, Intent};
 use crate::flags::consent::Consent;
 use crate::flags::values;
+use crate::following::{conversion, standby};
 use crate::session::buckets::read;
 use crate::session::{Session, dynamodb, typed};
 use crate::terminal::{note, print_line, shown};
@@ -39,6 +40,10 @@ pub enum BucketCommand {
     Create(Settings),
     /// Change the settings that are named; mode, conflict, durability and storage can't change
     Set(Settings),
+    /// Make a bucket consistent, or one that can split, under its name
+    Convert(conversion::ConvertArgs),
+    /// Let a standby take the writes of its source
+    Switch(standby::SwitchArgs),
     /// Delete a bucket, a table or a global index with all its records
     Drop {
         /// Its name
@@ -209,6 +214,7 @@ pub(crate) fn run(command: &BucketCommand, session: &mut Session) -> Result<(), 
                     dynamodb::named_by(name).map_or(name.as_str(), |_| TABLES_BUCKET),
                     session,
                 )?;
+                note_namesakes(name, session);
             }
             Ok(())
         }
@@ -240,6 +246,8 @@ pub(crate) fn run(command: &BucketCommand, session: &mut Session) -> Result<(), 
             }
             Ok(())
         }
+        BucketCommand::Convert(args) => conversion::run(args, session),
+        BucketCommand::Switch(args) => standby::switch(args, session),
         BucketCommand::Drop { name, consent } => {
             session.json_of(&bucket_path(name))?;
             consent.ask(
@@ -251,7 +259,17 @@ pub(crate) fn run(command: &BucketCommand, session: &mut Session) -> Result<(), 
                 None => drop(session.send(Intent::Change, Method::DELETE, &bucket_path(name), &[], &Value::Null)?),
             }
             session.tell(&json!({ "dropped": name }), &format!("bucket '{name}' is dropped"));
+            note_namesakes(name, session);
             Ok(())
+        }
+    }
+}
+
+/// Names the copy and the retired bucket of this name, which no list shows.
+fn note_namesakes(name: &str, session: &mut Session) {
+    for label in [format!("{name}.copy"), format!("{name}.retired")] {
+        if !session.json && dynamodb::named_by(name).is_none() && read(&label, session).is_ok() {
+            note(&format!("note: '{label}' takes space until you drop it"));
         }
     }
 }

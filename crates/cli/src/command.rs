@@ -60,7 +60,7 @@ pub enum Command {
     Export(export::ExportArgs),
     /// Merge exported records into a bucket or a table
     Import(import::ImportArgs),
-    /// Load your own CSV, TSV or JSON lines, an RDB file, or a running Redis or etcd
+    /// Load your own CSV, TSV or JSON lines, an RDB file, or a running Redis, etcd or Torc
     Load(load::LoadArgs),
     /// Take, renew and release locks
     #[command(subcommand)]

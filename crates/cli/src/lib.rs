@@ -17,6 +17,7 @@ mod etcd_copy;
 mod export_import;
 mod failure;
 mod flags;
+mod following;
 pub mod help;
 mod input;
 mod keys;

@@ -15,6 +15,7 @@ mod database;
 mod eviction;
 mod expiry;
 pub mod feed;
+pub mod follow;
 mod fuzzing;
 pub mod groups;
 pub mod kv;

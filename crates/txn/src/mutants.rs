@@ -192,6 +192,46 @@ planted_bugs! {
     /// A new group does not inherit its parent's fence.
     ChildForgetsFence: Scenario("read_only::a_node_that_has_not_heard_takes_no_write"),
 
+    [OF_FOLLOWING]
+    /// A copy skips the changes that came while its pages were read.
+    CopyCompleteWithoutFeed: Scenario("following::a_standby_follows_and_takes_over"),
+    /// A switch opens the copy without the last writes of its source.
+    OpenedBeforeLastWrites: Scenario("following::a_standby_follows_and_takes_over"),
+    /// A copy keeps the keys that its source has flushed.
+    FlushNotFollowed: Scenario("following::a_standby_follows_and_takes_over"),
+    /// A copy is flushed whenever an entry has another generation than the one before.
+    SweepTakenForFlush: Scenario("following::a_split_source_is_flushed_while_it_sweeps"),
+    /// A copy takes expiries in the time of its source.
+    SourceTimeKept: Scenario("following::a_lock_and_a_request_id_outlast_a_switch"),
+    /// The results of writes with request ids stay at the source.
+    RequestIdsLeftBehind: Scenario("following::a_lock_and_a_request_id_outlast_a_switch"),
+    /// A standby deletes expired keys by itself.
+    StandbyExpiresKeys: Scenario("following::only_the_source_expires_keys"),
+    /// A retired bucket answers reads.
+    RetiredBucketReads: Scenario("following::a_switch_dies_at_every_step"),
+    /// A source is opened again while the switch may still open its copy.
+    ReopenedWithoutAbort: Scenario("following::a_switch_dies_at_every_step"),
+    /// A late call opens a copy after the abort of its switch.
+    AbortedSwitchOpens: Scenario("following::a_switch_dies_at_every_step"),
+    /// A switch is taken back after it has opened the copy.
+    OpenedSwitchAborts: Scenario("following::a_switch_dies_at_every_step"),
+    /// A late call retires a source after the abort of its switch.
+    LateCallRetires: Scenario("following::a_switch_dies_at_every_step"),
+    /// A late call of an aborted switch opens a source that a later one has retired.
+    AnySwitchReopens: Scenario("following::a_switch_dies_at_every_step"),
+    /// A copy takes the batches of a command that another has replaced.
+    FollowerUnfenced: Scenario("following::late_batches_change_nothing"),
+    /// A batch is applied again after later ones.
+    LateBatchApplies: Scenario("following::late_batches_change_nothing"),
+    /// The parts of a large transaction are applied as they come.
+    LargeTransactionTorn: Scenario("following::a_forced_switch_has_whole_transactions"),
+    /// A copy replaces a bucket that has keys.
+    CopyReplacesKeys: Scenario("following::a_copy_replaces_no_keys"),
+    /// A rescued group keeps the role that its survivor had.
+    RoleUnreconciled: Scenario("following::a_rescued_group_stays_retired"),
+    /// A new group of a standby takes writes.
+    ChildForgetsRole: Scenario("following::a_standby_follows_and_takes_over"),
+
     // Real bugs that a search has found, planted again.
     [REGRESSIONS]
     /// A page of a scan reads groups of which only some have applied a flush.

@@ -38,13 +38,7 @@ pub async fn find(tx: &Tx, sha: &[u8]) -> Option<(Shelf, Bytes)> {
             return new.map(|script| (script.shelf, script.text));
         }
     }
-    let record = tx.get(&lasting(TEXTS, sha)).await?;
-    let shelf = if *record.first()? == 0 {
-        Shelf::Evaluated
-    } else {
-        Shelf::Loaded
-    };
-    Some((shelf, record.slice(1..)))
+    Shelf::with_text(&tx.get(&lasting(TEXTS, sha)).await?)
 }
 
 /// Looks a script up in the caches of all groups. `key` is any key that the job uses. An error ends the job, and it

@@ -73,6 +73,10 @@ async fn find_next(tx: &Tx) -> SweepResult {
     let page = tx.scan(Range::forwards(from, end, records_max)).await;
     let found = (page.records.iter()).find_map(|(name, record)| Some((name, stray_id(name, record)?)));
     let Some((name, old_id)) = found else {
+        // The cleanup tasks that a copy has from a bucket without slots would stay in the first group.
+        if page.next.is_none() && tx.context().cursor_tag != 0 && has_cleanups(tx) {
+            return Ok(SweepProgress::Done);
+        }
         let state = &mut *tx.state();
         state.root.has_strays = page.next.is_some();
         state.strays.heads_from = page.next.unwrap_or_default();

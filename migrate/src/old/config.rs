@@ -171,6 +171,7 @@ fn usual(id: u32, name: &str, mode: Mode, conflict: Conflict) -> Bucket {
         splitting: Default::default(),
         fence: Default::default(),
         is_hidden: false,
+        standing: Default::default(),
         id: BucketId(id),
         name: name.into(),
         mode,

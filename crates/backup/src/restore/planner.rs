@@ -183,7 +183,11 @@ fn source<'a>(
     let name = &saved.name;
     let manifest = &chosen.manifest;
     let later = chosen.later.as_ref();
-    let is_live = manifest.path.starts_with(&folder_of(cluster)) && cluster.wanted_by(BucketId(id)).is_some();
+    // The feed of a retired bucket lacks the writes since its conversion.
+    let has_its_name = cluster
+        .bucket_named(name)
+        .is_some_and(|bucket| bucket.id == BucketId(id));
+    let is_live = manifest.path.starts_with(&folder_of(cluster)) && has_its_name;
     // Compare only these fields of the backup point: a manifest that release 0.3.0 wrote lacks the newer ones.
     let first = |content: &Content| {
         let point = &content.group()?.first;

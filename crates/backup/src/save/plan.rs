@@ -49,7 +49,7 @@ impl BackupPlan {
     /// Adds the cluster's buckets to the plan, and returns the job's tasks.
     pub fn tasks(&mut self, cluster: &Cluster) -> Vec<Task> {
         for (bucket, _) in cluster.buckets() {
-            if cluster.is_upgrade_marker(bucket) {
+            if cluster.is_upgrade_marker(bucket) || !bucket.has_its_name() {
                 continue;
             }
             match bucket.mode {

@@ -11,6 +11,7 @@ use torc_core::base::features;
 use torc_core::base::id::BucketId;
 use torc_core::cluster::Cluster;
 use torc_core::cluster::backups::{Job, JobKind, LOSS_REMAINS, Task};
+use torc_core::model::bucket::Standing;
 use torc_core::model::quorum::QuorumSize;
 
 use crate::archive::retention::Retention;
@@ -181,7 +182,17 @@ impl BackupPlan {
             events: catalog.events(),
             name: self.name.clone(),
         };
-        for &id in self.consistent.iter().chain(&self.available) {
+        let planned = || self.consistent.iter().chain(&self.available);
+        if planned().any(|id| catalog.bucket(BucketId(*id)).is_none()) {
+            let published = catalog.iter().filter(|bucket| bucket.standing == Standing::Published);
+            for bucket in published.filter(|bucket| !self.consistent.contains(&bucket.id.0)) {
+                (manifest.missing).insert(
+                    bucket.name.to_string(),
+                    "a copy has replaced it during the backup".into(),
+                );
+            }
+        }
+        for &id in planned() {
             // A bucket that was dropped during the backup does not count as missing.
             let Some((bucket, wanted)) = catalog.bucket(BucketId(id)).zip(cluster.wanted_by(BucketId(id))) else {
                 continue;

@@ -63,6 +63,23 @@ pub struct ExportArgs {
     /// consistent bucket always needs its majority
     #[arg(long, default_value = "quorum", value_parser = values::quorum)]
     pub r: String,
+    /// Reads strictly whatever `r` is.
+    #[arg(skip)]
+    is_strict: bool,
+}
+
+impl ExportArgs {
+    /// An export that fails unless every replica of every record has answered.
+    pub(crate) fn of_all_replicas(bucket: &str, file: &Path) -> Self {
+        Self {
+            bucket: Some(bucket.to_owned()),
+            output: Some(file.to_owned()),
+            table: None,
+            all: None,
+            r: "all".into(),
+            is_strict: true,
+        }
+    }
 }
 
 /// Key and sort key are percent-encoded, the record's stored form is in base64.
@@ -272,7 +289,7 @@ fn write_bucket(
     let mut has_revision_line = false;
     match source {
         BucketSource::Pages { is_consistent } => {
-            copy(bucket, is_consistent, &args.r, session, formatters, |lines| {
+            copy(bucket, is_consistent, args, session, formatters, |lines| {
                 write(Vec::new(), lines?)
             })?;
         }
@@ -394,14 +411,14 @@ impl<'a> Directory<'a> {
 fn copy(
     bucket: &str,
     is_consistent: bool,
-    r: &str,
+    args: &ExportArgs,
     session: &mut Session,
     formatters: &mut Formatters,
     mut write: impl FnMut(Result<Lines, Failure>) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
     let mut last_key = String::new();
     let mut pieces = Pieces::default();
-    let path = records_path(bucket, if is_consistent { "quorum" } else { r });
+    let path = records_path(bucket, if is_consistent { "quorum" } else { &args.r }, args.is_strict);
     each_page(&path, session, |mut items: Vec<Item>, _| {
         if is_consistent {
             // Only the last key of a page can continue, and it does so at the start of the next page.
@@ -429,7 +446,7 @@ fn copy(
         }
         Ok(())
     })
-    .map_err(|why| in_own_words(why, is_consistent))?;
+    .map_err(|why| in_own_words(why, is_consistent || args.is_strict))?;
     for key in pieces.unfinished() {
         note(&format!(
             "torc: {bucket}/{key} went away while its pieces were read: an import will leave it out"
@@ -439,9 +456,9 @@ fn copy(
 }
 
 /// Rewords a quorum failure, because the node's advice names options of other commands.
-fn in_own_words(mut why: Failure, is_consistent: bool) -> Failure {
+fn in_own_words(mut why: Failure, is_quorum_fixed: bool) -> Failure {
     if let (Some(needed), Some(answered)) = (why.error["needed"].as_u64(), why.error["answered"].as_u64()) {
-        let or_less = if is_consistent || answered == 0 {
+        let or_less = if is_quorum_fixed || answered == 0 {
             String::new()
         } else {
             format!(", or try --r {answered}, which may miss writes")
@@ -468,13 +485,13 @@ fn incomplete(missing: &[(String, Failure)], args: &ExportArgs) -> Failure {
     failure
 }
 
-fn records_path(bucket: &str, r: &str) -> String {
+fn records_path(bucket: &str, r: &str, is_strict: bool) -> String {
     // Read strictly, so that the export shows no state that a later read could miss. With fewer answers, that would
     // need more replicas.
     let query = percent::query(&[
         ("limit", Some(PAGE_ITEMS.to_string())),
         ("r", Some(r.to_owned())),
-        ("strict", (r == "quorum").then(|| "true".to_owned())),
+        ("strict", (r == "quorum" || is_strict).then(|| "true".to_owned())),
     ]);
     format!("/v1/records/{}{query}", percent::encode(bucket.as_bytes()))
 }

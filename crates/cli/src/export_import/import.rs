@@ -5,7 +5,7 @@
 //! consistent bucket spans several lines, its *pieces*, which are sent one by one.
 
 use std::collections::BTreeSet;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -72,6 +72,23 @@ pub struct ImportArgs {
     /// Answers to wait for: a number or a name such as quorum
     #[arg(long, value_parser = values::quorum)]
     pub w: Option<String>,
+    /// A signal is a failure, so that the caller can clean up.
+    #[arg(skip)]
+    fails_on_signals: bool,
+}
+
+impl ImportArgs {
+    pub(crate) fn of_file(bucket: &str, file: &Path) -> Self {
+        Self {
+            bucket: Some(bucket.to_owned()),
+            file: Some(file.to_owned()),
+            table: None,
+            all: None,
+            partial: false,
+            w: None,
+            fails_on_signals: true,
+        }
+    }
 }
 
 /// Where the lines of a file go.
@@ -170,6 +187,12 @@ pub(crate) fn run(args: &ImportArgs, session: &mut Session) -> Result<(), Failur
         has_siblings: false,
         unfinished: Vec::new(),
     };
+    if args.fails_on_signals {
+        import
+            .pool
+            .fail_on_signals()
+            .map_err(|error| Failure::local("no_signals", error.to_string()))?;
+    }
     let sent = sources.iter().try_for_each(|source| {
         let target = Target {
             bucket: percent::encode(source.bucket.as_bytes()),

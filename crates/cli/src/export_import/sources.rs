@@ -176,8 +176,12 @@ pub(crate) fn of_file(
             ..Sources::default()
         });
     }
-    let of_unused = || Bucket::database_in(bucket).map(|_| "consistent".to_owned());
-    let Some(kind) = now.kind_of(bucket).or_else(of_unused) else {
+    // The list lacks a Redis database before its first use, and the copy of a conversion.
+    let of_unlisted = || {
+        let exists = Bucket::database_in(bucket).is_some() || buckets::read(bucket, session).is_ok();
+        exists.then(|| "consistent".to_owned())
+    };
+    let Some(kind) = now.kind_of(bucket).or_else(of_unlisted) else {
         let advice = if Path::new(bucket).is_dir() {
             format!(
                 "for the directory of that name run `torc import --all {0}`, or if it is DynamoDB's export to S3, \

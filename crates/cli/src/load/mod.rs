@@ -23,7 +23,6 @@ use torc_txn::slots::slot_of;
 
 use crate::client::address::is_served;
 use crate::failure::{Failure, UNKNOWN, USAGE};
-use crate::flags;
 use crate::input::rereadable::{Rereadable, no_space};
 use crate::input::slot_order::SlotOrder;
 use crate::input::text::{self, Text};
@@ -32,6 +31,7 @@ use crate::session::workers::WorkerPool;
 use crate::session::{Session, buckets, namesakes};
 use crate::terminal::progress::ProgressMeter;
 use crate::terminal::{note, print_line, quoted};
+use crate::{flags, following};
 use duplicates::{Choice, Duplicates, Found};
 use rows::{Flaw, Layout, Notes, Row, Rows, Shape, Value};
 
@@ -209,6 +209,19 @@ pub(crate) fn run(args: &LoadArgs, session: &mut Session) -> Result<(), Failure>
         ..Failure::local("usage", why)
     };
     let needs_bucket = || misused("name a bucket and a file: torc load BUCKET FILE. Only Redis's files need no bucket");
+    let needs_target = || misused("name the bucket that takes the copy: torc load BUCKET --from URL");
+    let from = &args.redis;
+    if let Some(url) = from.from.as_deref().filter(|url| following::is_named(url)) {
+        if args.shapes_rows() || args.check || from.is_given() || from.one_shard || from.tls.is_given() {
+            return Err(misused(
+                "a bucket of Torc is copied as it is; give only --from-profile and --follow",
+            ));
+        }
+        let bucket = bucket.ok_or_else(needs_target)?;
+        return following::standby::load(&bucket, url, from.from_profile.as_deref(), from.follow, session);
+    } else if from.from_profile.is_some() {
+        return Err(misused("--from-profile is for --from torc://"));
+    }
     let is_there = path.as_deref().is_some_and(Path::exists);
     let input = match path.map(|path| Opened::new(args, &path)).transpose() {
         // Alone, a word that is no file was probably meant as the bucket.
@@ -227,12 +240,7 @@ pub(crate) fn run(args: &LoadArgs, session: &mut Session) -> Result<(), Failure>
             "an etcd is copied as it is at one revision; leave out the options for rows and for Redis",
         )),
         Some(Opened::Etcd(file)) => etcd::load_snapshot(&file, args, &bucket.ok_or_else(needs_bucket)?, session),
-        None if is_of_etcd => match bucket {
-            Some(bucket) => etcd::load_from_server(args, &bucket, session),
-            None => Err(misused(
-                "name the bucket that takes the copy: torc load BUCKET --from URL",
-            )),
-        },
+        None if is_of_etcd => etcd::load_from_server(args, &bucket.ok_or_else(needs_target)?, session),
         _ if args.shapes_rows() => Err(misused(
             "data from Redis is loaded as it is; leave out the options for rows",
         )),

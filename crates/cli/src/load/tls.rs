@@ -28,6 +28,10 @@ pub(crate) struct TlsArgs {
 }
 
 impl TlsArgs {
+    pub(crate) fn is_given(&self) -> bool {
+        self.from_ca.is_some() || self.from_cert.is_some()
+    }
+
     /// `None` for an address without TLS. One with TLS begins with `tls_scheme`.
     pub(crate) fn config(&self, is_tls: bool, tls_scheme: &str) -> Result<Option<Arc<ClientConfig>>, Failure> {
         if is_tls {

@@ -89,6 +89,17 @@ fn summary(status: &StatusView) -> Vec<String> {
         let seconds = other.behind_ms as f64 / 1e3;
         rows.push(("remote", format!("{} is {seconds:.1} s behind this node", other.dc)));
     }
+    for standby in &status.standbys {
+        let seconds = |ms: u64| format!("{:.1} s", ms as f64 / 1e3);
+        let behind = standby
+            .behind_ms
+            .map_or("incomplete".into(), |ms| format!("{} behind", seconds(ms)));
+        let heard = seconds(standby.silent_ms);
+        rows.push((
+            "standby",
+            format!("{} is {behind}; last heard {heard} ago", standby.bucket),
+        ));
+    }
     if moves.to_take + moves.to_give > 0 {
         rows.push((
             "moves",

@@ -1,7 +1,7 @@
 //! The flags that every command takes, and what follows from them: the nodes to ask, and the profile, a file with a
 //! cluster's addresses, its CA and a user's key.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::builder::{OsStringValueParser, TypedValueParser};
 use clap::parser::ValueSource;
@@ -58,20 +58,7 @@ impl GlobalArgs {
         let Some(path) = self.profile_path() else {
             return Ok(Profile::default());
         };
-        let unusable = |error| {
-            Failure::local(
-                "bad_profile",
-                format!("the profile {}: {error:#}", secrets::shown(path)),
-            )
-        };
-        let profile = Profile::read(path).map_err(unusable)?;
-        let warning = profile.key_file.as_deref().and_then(secrets::exposure_warning);
-        if let Some(warning) = warning
-            && !self.json
-        {
-            note(&format!("torc: warning: {warning}"));
-        }
-        Ok(profile)
+        read_profile(path, self.json)
     }
 
     /// How to find the node; `None` if nodes are named.
@@ -91,4 +78,21 @@ impl GlobalArgs {
         let secured = |endpoint: &Endpoint| address::secured(endpoint.clone(), profile.is_tls);
         named.iter().map(secured).collect()
     }
+}
+
+/// Reads a profile, and warns if others may read its key.
+pub(crate) fn read_profile(path: &Path, is_quiet: bool) -> Result<Profile, Failure> {
+    let unusable = |error| {
+        Failure::local(
+            "bad_profile",
+            format!("the profile {}: {error:#}", secrets::shown(path)),
+        )
+    };
+    let profile = Profile::read(path).map_err(unusable)?;
+    if let Some(warning) = profile.key_file.as_deref().and_then(secrets::exposure_warning)
+        && !is_quiet
+    {
+        note(&format!("torc: warning: {warning}"));
+    }
+    Ok(profile)
 }

@@ -7,6 +7,7 @@ pub(crate) mod global_args;
 pub(crate) mod members;
 pub(crate) mod namesakes;
 pub(crate) mod pages;
+pub(crate) mod signals;
 pub(crate) mod workers;
 
 use std::time::{Duration, Instant};

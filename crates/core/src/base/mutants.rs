@@ -733,6 +733,12 @@ torc_txn::planted_bugs! {
     /// A bucket splits by load again before the last split has shown its effect.
     LoadSplitsWithoutRest: Scenario("growth::a_busy_leader_shares_its_work"),
 
+    [OF_FOLLOWING]
+    /// A converted bucket takes a cursor of the retired one for its own.
+    OldCursorTaken: Scenario("conversion::a_bucket_is_converted_under_load"),
+    /// A call that a retired bucket has refused is not sent to the converted one.
+    CallStaysWithRetired: Scenario("conversion::a_bucket_is_converted_under_load"),
+
     [OF_READ_ONLY]
     /// An available bucket counts as closed although a member has not answered.
     ClosedWithoutAbsent: Scenario("read_only::an_available_bucket_is_closed_once_its_replicas_have_all_writes"),

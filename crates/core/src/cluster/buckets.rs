@@ -17,7 +17,7 @@ use crate::base::time::Wall;
 use crate::cluster::ring::Wanted;
 use crate::cluster::{Answer, Cluster, Command, Copies, Part, Placement, PlacementId, Refusal, tables_bucket};
 use crate::model::bucket::{
-    Api, Bucket, Catalog, Conflict, Databases, Durability, Eviction, Mode, PipelineOrder, Size, Splitting,
+    Api, Bucket, Catalog, Conflict, Databases, Durability, Eviction, Mode, PipelineOrder, Size, Splitting, Standing,
     StorageClass, TABLES_BUCKET, TABLES_BUCKET_ID, TtlFor,
 };
 use crate::model::quorum::{DcId, QuorumSize, Replica};
@@ -96,16 +96,29 @@ pub enum Flaw {
     EtcdDatabase,
     /// A bucket without slots was to get `groups`.
     #[error(
-        "only a consistent bucket of keys that was created with release 0.6.0 in force can be split later; create one, \
-         and copy the keys with `torc export` and `torc import`"
+        "only a consistent bucket of keys that was created with release 0.6.0 in force can be split later; `torc \
+         bucket convert` makes it one"
     )]
     WholeOrSplit,
+    /// A bucket of a kind that has no copies was to follow, to be followed, or to be converted.
+    #[error("this needs a consistent bucket of keys; etcd's buckets and DynamoDB's tables have no standby")]
+    NoCopy,
+    /// A bucket with siblings was to become consistent.
+    #[error("a consistent bucket keeps one value for a key, so a bucket with siblings can't become one")]
+    HasSiblings,
+    /// The replication of a bucket was to change, and its copy would keep the old one.
+    #[error("a copy is about to replace this bucket; change the replication afterwards, or drop NAME.copy")]
+    HasCopy,
+    /// A name was to get a second retired bucket.
+    #[error("an earlier conversion has left a retired bucket of this name; drop it first")]
+    HasRetired,
     /// A whole bucket was to be split while a backup copies it.
     #[error("a bucket can't get its first 'groups' while a backup runs; wait for it with `torc backup status --wait`")]
     SplitInBackup,
     /// This setting can't change, because the bucket's records were written under it.
     #[error(
-        "'{0}' can't change, because the bucket's records were written under it; create another bucket and copy them"
+        "'{0}' can't change, because the bucket's records were written under it; see `torc bucket convert`, or \
+         create another bucket and copy them"
     )]
     Fixed(&'static str),
     /// There would be more than [`BUCKETS_MAX`] buckets.
@@ -241,6 +254,7 @@ fn check_fixed(old: &Bucket, new: &Bucket) -> Result<(), Flaw> {
         ("storage", old.storage == new.storage),
         ("durability", old.durability == new.durability),
         ("name", (old.restore, old.is_hidden) == (new.restore, new.is_hidden)),
+        ("name", old.standing == new.standing),
     ];
     let changed = settings.into_iter().find(|(_, is_same)| !is_same);
     changed.map_or(Ok(()), |(name, _)| Err(Flaw::Fixed(name)))?;
@@ -260,7 +274,7 @@ impl Cluster {
     #[must_use]
     pub fn bucket_named(&self, name: &str) -> Option<&Bucket> {
         let mut buckets = self.buckets().map(|(bucket, _)| bucket);
-        buckets.find(|bucket| *bucket.name == *name && !bucket.is_hidden)
+        buckets.find(|bucket| *bucket.name == *name && bucket.has_its_name())
     }
 
     /// The buckets as requests look them up.
@@ -363,6 +377,8 @@ impl Cluster {
             Ok(())
         } else if bucket.strict {
             Err(Flaw::NeedsRelease("'strict'"))
+        } else if bucket.standing != Standing::Original {
+            Err(Flaw::NeedsRelease("following or converting a bucket"))
         } else if bucket.fence.0 > 0 {
             Err(Flaw::NeedsRelease("'read_only'"))
         } else if bucket.splitting != Splitting::AsSet {
@@ -403,9 +419,9 @@ impl Cluster {
         Ok(Answer::Done)
     }
 
-    fn check_counts(&self) -> Result<(), Flaw> {
+    pub(super) fn check_counts(&self) -> Result<(), Flaw> {
         let counted = self.buckets().filter(|(bucket, _)| {
-            Bucket::database_in(&bucket.name).is_none() && bucket.id != TABLES_BUCKET_ID && !bucket.is_hidden
+            Bucket::database_in(&bucket.name).is_none() && bucket.id != TABLES_BUCKET_ID && bucket.has_its_name()
         });
         if counted.count() > BUCKETS_MAX {
             Err(Flaw::TooMany)
@@ -438,7 +454,7 @@ impl Cluster {
         if bucket.groups > 0 && !self.has_feature(features::SPLITS) {
             return Err(Flaw::NotUpgraded.into());
         }
-        if self.bucket_named(&bucket.name).is_some() && !bucket.is_hidden {
+        if self.bucket_named(&bucket.name).is_some() && bucket.has_its_name() {
             return Err(Refusal::NameTaken);
         }
         if !self.has_nodes_for(&wanted) {
@@ -450,7 +466,7 @@ impl Cluster {
             None => self.place(index, wanted, replicas)?,
         };
         // The id of a dropped bucket is never reused: some node may still hold its records.
-        let reserved = (!bucket.is_hidden).then(|| self.take_reserved_id(&bucket.name));
+        let reserved = bucket.has_its_name().then(|| self.take_reserved_id(&bucket.name));
         bucket.id = reserved.flatten().unwrap_or_else(|| {
             self.last_bucket += 1;
             BucketId(self.last_bucket)
@@ -538,6 +554,8 @@ impl Cluster {
         }
         let id = if placement.wanted == wanted {
             *id
+        } else if bucket.has_its_name() && self.bucket_in(Standing::Copy, &bucket.name).is_some() {
+            return Err(Flaw::HasCopy.into());
         } else {
             self.resize(placement.clone(), wanted)?
         };

@@ -307,7 +307,7 @@ impl Cluster {
         let losses = available.filter_map(|(bucket, placement)| {
             let parts = &self.placements.get(placement)?.parts;
             Some(Loss {
-                bucket: bucket.name.clone(),
+                bucket: bucket.label().into(),
                 copies_max: parts.iter().map(lost).max().filter(|copies| *copies > 0)?,
                 partitions_lost: parts.iter().filter(|part| lost(part) == part.readers().len()).count(),
             })

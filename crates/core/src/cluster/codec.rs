@@ -16,8 +16,8 @@ use crate::cluster::{
     Placement, PlacementId, SlotGroup, Stage, Step,
 };
 use crate::model::bucket::{
-    Api, Bucket, Conflict, Durability, Eviction, Mode, PipelineOrder, Quota, Size, Splitting, StorageClass, TtlFor,
-    WriteFence,
+    Api, Bucket, Conflict, Durability, Eviction, Mode, PipelineOrder, Quota, Size, Splitting, Standing, StorageClass,
+    TtlFor, WriteFence,
 };
 use crate::model::quorum::QuorumSize;
 use crate::raft::MemberId;
@@ -52,6 +52,8 @@ const SPLITS_UNASKED: u64 = 1 << 42;
 const NEVER_SPLITS: u64 = 1 << 43;
 /// Added to the id of a bucket that has been read-only. Its fence follows `script_seconds_max`.
 const WITH_FENCE: u64 = 1 << 44;
+/// Added to the id of a bucket as often as the number of its [`Standing`] says.
+const STANDING: u64 = 1 << 45;
 /// A member's flag: it was removed. The flags share the byte that every release has for `is_gone`.
 const GONE: u8 = 1;
 /// A member's flag: the name of its machine follows.
@@ -102,6 +104,7 @@ impl Bucket {
     pub fn to_saved(&self, wanted: &Wanted) -> Bytes {
         let open = Self {
             fence: WriteFence::default(),
+            standing: Standing::Original,
             ..self.clone()
         };
         to_bytes(COMMAND_VERSION, &(open, wanted.clone()))
@@ -129,6 +132,7 @@ impl Packed for Bucket {
             + WITH_HISTORY * u64::from(self.history_seconds.is_some())
             + WITH_SCRIPT_TIME * u64::from(self.script_seconds_max.is_some())
             + WITH_FENCE * u64::from(self.fence.0 > 0)
+            + STANDING * self.standing as u64
             + WITH_SIZE * u64::from(has_size)
             + RESTORED * u64::from(is_restored)
             + SPLIT * u64::from(self.groups > 0)
@@ -183,7 +187,8 @@ impl Packed for Bucket {
                     | WITH_QUOTAS
                     | WITH_HISTORY
                     | WITH_SCRIPT_TIME
-                    | WITH_FENCE))
+                    | WITH_FENCE
+                    | (3 * STANDING)))
                 .try_into()
                 .map_err(|_| Malformed)?,
         );
@@ -262,6 +267,12 @@ impl Packed for Bucket {
             fence,
             restore,
             is_hidden,
+            standing: [
+                Standing::Original,
+                Standing::Copy,
+                Standing::Published,
+                Standing::Retired,
+            ][(first / STANDING % 4) as usize],
         })
     }
 }
@@ -351,6 +362,8 @@ enums! {
         21 ReassignSplit { child child avoided avoided }
         22 Reconcile { after after state state }
         23 SetNextHold { expected expected hold hold }
+        24 Publish { expected expected copy copy keeps_replaced keeps_replaced }
+        25 Discard { 0 copy }
     }
     Step {
         1 Join { source source target target }
@@ -486,6 +499,24 @@ mod tests {
         assert_eq!(to_bytes(1, &bucket), bytes[..]);
         assert_eq!(bucket.to_saved(&Wanted::Copies(3)), open.to_saved(&Wanted::Copies(3)));
         assert_eq!(from_bytes(1, bytes), Some(bucket));
+    }
+
+    #[test]
+    fn a_standing_and_a_publication_have_these_bytes_for_ever() {
+        let bucket = Bucket {
+            standing: Standing::Retired,
+            ..Bucket::consistent(BucketId(5), "c")
+        };
+        let bytes = b"\x01\x85\x80\x80\x80\x80\x80\x18\x01c\x02\x03\x06quorum\x06quorum\
+            \x02\x01\x01\x00\x80\x80\x40\x64";
+        assert_eq!(to_bytes(1, &bucket), bytes[..]);
+        assert_eq!(from_bytes(1, bytes), Some(bucket));
+        let command = Command::Publish {
+            expected: 7,
+            copy: BucketId(5),
+            keeps_replaced: true,
+        };
+        assert_eq!(to_bytes(1, &command), b"\x01\x18\x07\x05\x01"[..]);
     }
 
     #[test]

@@ -146,6 +146,14 @@ pub enum Command {
         expected: u64,
         hold: Option<super::NextHold>,
     },
+    /// Gives a hidden copy its name. The bucket that had it is retired, or dropped.
+    Publish {
+        expected: u64,
+        copy: BucketId,
+        keeps_replaced: bool,
+    },
+    /// Drops a bucket only if it is a hidden copy.
+    Discard(BucketId),
     /// The nodes' states have diverged, and all take the leader's (`metadata/divergence.rs`).
     Reconcile {
         /// The entry that the state reflects. The command is refused unless it is the very next entry.
@@ -159,7 +167,7 @@ impl Command {
     /// A command that changes nothing, and is refused if the desired state has changed since this epoch. Every release
     /// applies it that way, so it is safe during an upgrade.
     #[must_use]
-    pub(crate) fn confirming(expected: u64) -> Self {
+    pub fn confirming(expected: u64) -> Self {
         let databases = Databases::new();
         Self::SetDatabases { expected, databases }
     }

@@ -12,7 +12,9 @@ use crate::base::limits::VALUE_BYTES_MAX_MAX;
 use crate::base::mutants::{Mutant, active};
 use crate::cluster::ring::Wanted;
 use crate::cluster::{Cluster, Command, PlacementId};
-use crate::model::bucket::{Bucket, DATABASES_WITH_OWN_BUCKET, RESERVED_IDS, TABLES_BUCKET, TABLES_BUCKET_ID};
+use crate::model::bucket::{
+    Bucket, DATABASES_WITH_OWN_BUCKET, RESERVED_IDS, Standing, TABLES_BUCKET, TABLES_BUCKET_ID,
+};
 
 impl Cluster {
     /// The buckets that their first use will create.
@@ -34,7 +36,9 @@ impl Cluster {
     #[must_use]
     pub(crate) fn placement_of_unused(&self) -> Option<PlacementId> {
         let name = self.databases.get(&1).map_or("strong", |name| name);
-        let model = self.buckets().find(|(bucket, _)| *bucket.name == *name);
+        let model = self.buckets().find(|(bucket, _)| {
+            *bucket.name == *name && matches!(bucket.standing, Standing::Original | Standing::Published)
+        });
         model.or(self.buckets().next()).map(|(_, placement)| *placement)
     }
 

@@ -13,6 +13,7 @@ mod buckets;
 mod change_request;
 mod codec;
 mod command;
+mod copies;
 mod data_centres;
 mod databases;
 mod descriptors;
@@ -224,6 +225,15 @@ impl Cluster {
                 self.create(index, bucket, wanted, replicas)
             }
             Command::Drop(id) => self.drop_bucket(id),
+            Command::Publish {
+                expected,
+                copy,
+                keeps_replaced,
+            } => {
+                self.expect(expected)?;
+                self.publish_copy(copy, keeps_replaced)
+            }
+            Command::Discard(copy) => self.discard(copy),
             Command::Adjust {
                 expected,
                 bucket,

@@ -2,6 +2,8 @@
 //! as the time, a random seed, limits and enabled features. A *job* is a batch of commands, and a *language* is the
 //! command set in which it is written, such as Redis's or DynamoDB's. The context also says whether the disk is full.
 
+use std::ops::Range;
+
 use torc_txn::slots::SlotRange;
 use torc_txn::{Asker, Database, JobContext, JobLimits, Languages, Split};
 
@@ -10,9 +12,13 @@ use crate::base::id::{BucketId, GroupId};
 use crate::base::mutants::{Mutant, active};
 use crate::consistent::full_disk;
 use crate::consistent::raft_log::RaftLog;
-use crate::model::bucket::{TABLES_BUCKET_ID, language_of};
+use crate::model::bucket::{Standing, TABLES_BUCKET_ID, language_of};
 use crate::site::Site;
 use crate::site::background::page_at;
+
+/// With these tags, a cursor of `SCAN` is still exact as a number of Lua and JavaScript. Those of available buckets
+/// look like tag 1.
+const CURSOR_TAGS: Range<u64> = 2..1 << 13;
 
 /// A state machine for a group. It knows only the language of its bucket, since jobs in any other would misread the
 /// records.
@@ -94,6 +100,11 @@ pub(crate) fn bucket_context(bucket: BucketId, limits: JobLimits, site: &mut Sit
         background_records_max: Some(page_at(site.background.transfers.share(), u32::MAX, usize::MAX).0),
         may_split: bucket.begins_whole(),
         has_tables: bucket.id == TABLES_BUCKET_ID,
+        cursor_tag: match bucket.standing {
+            Standing::Original => 0,
+            _ if active(Mutant::OldCursorTaken) => 0,
+            _ => (CURSOR_TAGS.start + cluster.salt_of(bucket.id) % (CURSOR_TAGS.end - CURSOR_TAGS.start)) as u16,
+        },
         split: (bucket.groups > 0).then(|| Split {
             salt: cluster.salt_of(bucket.id),
             slots: SlotRange::default(),

@@ -112,6 +112,19 @@ pub enum Splitting {
     Never,
 }
 
+/// Where a bucket stands in the replacement of one bucket by its [copy](torc_txn::follow).
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum Standing {
+    #[default]
+    Original = 0,
+    /// It is being filled, and another bucket may have its name.
+    Copy = 1,
+    /// A copy that has got its name.
+    Published = 2,
+    /// A converted copy has got its name. It stays until an operator drops it.
+    Retired = 3,
+}
+
 /// Which writes to an available bucket get its default time to live. A consistent bucket acts as with `All`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum TtlFor {
@@ -213,6 +226,7 @@ pub struct Bucket {
     pub restore: u64,
     /// True while a restore fills the bucket. No request finds it by its name, which another bucket may have.
     pub is_hidden: bool,
+    pub standing: Standing,
 }
 
 impl Bucket {
@@ -286,7 +300,25 @@ impl Bucket {
     /// The bucket's name in status and metrics, which no other bucket has.
     #[must_use]
     pub fn label(&self) -> String {
-        [&*self.name, if self.is_hidden { " (restoring)" } else { "" }].concat()
+        let suffix = match self.standing {
+            _ if self.is_hidden => " (restoring)",
+            Standing::Original | Standing::Published => "",
+            Standing::Copy => ".copy",
+            Standing::Retired => ".retired",
+        };
+        [&*self.name, suffix].concat()
+    }
+
+    /// True if requests find the bucket by its name.
+    #[must_use]
+    pub fn has_its_name(&self) -> bool {
+        !self.is_hidden && matches!(self.standing, Standing::Original | Standing::Published)
+    }
+
+    /// True for a consistent bucket of HTTP, Redis and memcached clients.
+    #[must_use]
+    pub fn has_consistent_keys(&self) -> bool {
+        self.mode == Mode::Consistent && self.api == Api::Keys && self.id != TABLES_BUCKET_ID
     }
 
     /// The name under which its tokens are sealed. A restored bucket's differs from the original's.
@@ -343,6 +375,7 @@ impl Bucket {
             fence: WriteFence::default(),
             restore: 0,
             is_hidden: false,
+            standing: Standing::Original,
         }
     }
 
@@ -426,7 +459,7 @@ impl Catalog {
     pub fn new(buckets: impl IntoIterator<Item = Bucket>) -> Self {
         let mut catalog = Self::default().with_databases(&[(0, "redis".into()), (1, "strong".into())].into());
         for bucket in buckets {
-            if !bucket.is_hidden {
+            if bucket.has_its_name() {
                 catalog.by_name.insert(bucket.name.clone(), bucket.id);
             }
             catalog.by_id.insert(bucket.id, Arc::new(bucket));
@@ -479,7 +512,7 @@ impl Catalog {
         let own = self
             .databases
             .iter()
-            .filter(|(_, name)| **name == bucket.name && !bucket.is_hidden);
+            .filter(|(_, name)| **name == bucket.name && bucket.has_its_name());
         own.fold(0, |bits, (number, _)| {
             bits | 1_u16.checked_shl((*number).into()).unwrap_or(0)
         })
@@ -510,6 +543,13 @@ impl Catalog {
     #[must_use]
     pub fn named(&self, name: &str) -> Option<&Arc<Bucket>> {
         self.by_name.get(name).and_then(|id| self.bucket(*id))
+    }
+
+    /// The copy or the retired bucket with this [label](Bucket::label), which a dot and its id may follow.
+    #[must_use]
+    pub fn labelled(&self, label: &str) -> Option<&Arc<Bucket>> {
+        let mut unnamed = self.iter().filter(|bucket| !bucket.has_its_name() && !bucket.is_hidden);
+        unnamed.find(|bucket| bucket.label() == label || format!("{}.{}", bucket.label(), bucket.id.0) == label)
     }
 
     /// The tables' bucket, also before its first use; `None` until all members of an old cluster are upgraded.

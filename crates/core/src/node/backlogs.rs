@@ -1,7 +1,8 @@
 //! The backlogs of background work, as operators see them. All estimates of remaining time that a node reports come
 //! from here. The *expiry sweep* is the deletion of expired keys by the leaders of consistent buckets.
 
-use torc_txn::SweepFailure;
+use torc_txn::follow::Role;
+use torc_txn::{Database, SweepFailure};
 
 use super::Node;
 use crate::base::id::BucketId;
@@ -35,6 +36,15 @@ impl Node {
     #[must_use]
     pub fn sweep_failures(&self) -> Vec<(BucketId, SweepFailure)> {
         self.consistent.sweep_failures()
+    }
+
+    /// The buckets whose first group this node leads, and that are not open.
+    #[must_use]
+    pub fn buckets_not_open(&self) -> Vec<BucketId> {
+        let is_first = |database: &Database| database.group_slots().is_none_or(|slots| slots.first == 0);
+        let led = self.consistent.led(&self.site);
+        let found = led.filter(|(_, database)| database.role() != Role::Open && is_first(database));
+        found.map(|(bucket, _)| bucket).collect()
     }
 
     /// The backlogs of all kinds of work and of the expiry sweep, by their names.

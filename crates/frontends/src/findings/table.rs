@@ -123,6 +123,14 @@ table! {
         "an etcd bucket has only a part of its keys, and serves no requests",
         "Wait if `torc load` is running. Otherwise run it again; if the source has changed since, drop the bucket \
          and create it first.";
+    STANDBY_BEHIND = "standby_behind", Warning, Node, "operations/standby.md#watch-it",
+        alert "TorcStandbyBehind" after "5m":
+        "a standby is more than a minute behind its source, or a copy has stood still for that long",
+        "Start `torc load --follow` again, or repair its link to the source. Drop a copy that is no longer wanted.";
+    SWITCH_UNFINISHED = "switch_unfinished", Critical, Node, "operations/standby.md#switch",
+        alert "TorcSwitchUnfinished" after "1m":
+        "a switch or a conversion has broken off, so its source may serve no requests",
+        "Run `torc bucket switch` or `torc bucket convert` again. With --abort it takes the work back.";
     DATABASE_WITHOUT_BUCKET = "database_without_bucket", Warning, Cluster, "reference/redis.md#databases",
         alert "TorcDatabaseWithoutBucket" after "5m":
         "the bucket of a Redis database does not exist, so all commands on its keys fail",
@@ -142,8 +150,7 @@ table! {
     BUCKET_CANNOT_SPLIT = "bucket_cannot_split", Warning, Cluster, "guide/split-buckets.md#when-a-bucket-stays-whole",
         alert "TorcBucketCannotSplit" after "15m":
         "a consistent bucket of an earlier release outgrows its nodes, and can't split",
-        "Make it read-only, and copy it into a new bucket with `torc export` and `torc import`. If its disks have \
-         room for it, raise group_bytes_max.";
+        "Convert it while it serves: `torc bucket convert NAME`. If its disks have room for it, raise group_bytes_max.";
     SLOT_TOO_LARGE = "slot_too_large", Warning, Cluster, "guide/split-buckets.md#splits",
         alert "TorcSlotTooLarge" after "15m":
         "one slot keeps a group above group_bytes_max or its leader busy, and no split can divide a slot",

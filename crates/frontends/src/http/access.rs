@@ -169,6 +169,8 @@ fn need<'a>(endpoint: Endpoint, bucket: &'a str, query: &str, rights: &Rights) -
         E::HoldUpgrade | E::FinalizeUpgrade => Need::Admin,
         E::ImportRecord | E::ImportRecords | E::LoadEtcd | E::PutBucket | E::DropBucket => Need::Manage(bucket),
         E::RaiseRevision => Need::Manage(bucket),
+        // A follower reads deleted values in the feed, and writes records that no command has checked.
+        E::Follow => Need::Admin,
         E::Healthz | E::Readyz | E::Metrics | E::Status | E::ShowSecurity | E::ShowPace(_) => Need::Monitor,
         E::Cluster
         | E::MayStop

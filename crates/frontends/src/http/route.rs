@@ -10,12 +10,13 @@ use torc_core::access::{Permit, Rights};
 use torc_core::base::limits::{BATCH_BYTES_MAX, IMPORT_BYTES_MAX, PARTITION_KEY_BYTES_MAX};
 use torc_core::base::time::Wall;
 use torc_core::cluster::has_upgrade_marker_form;
-use torc_core::model::bucket::{Bucket, Catalog, Mode};
+use torc_core::model::bucket::{Bucket, Catalog, Mode, Standing};
 use torc_core::model::causality::ClientContext;
 use torc_core::model::command::KeysWant;
 use torc_core::model::outcome::{Cause, Failure};
 use torc_core::model::seal::Seals;
 use torc_core::protocol::work::{PaceChange, Work};
+use torc_txn::follow::Step;
 
 use crate::http::admin::backups::{self, BackupRequest};
 use crate::http::admin::cluster::{BucketChange, Order, parse_change_request, parse_databases, parse_rescue};
@@ -142,6 +143,7 @@ pub fn route(
         seals,
         now,
         is_head: method == Method::HEAD,
+        reaches: &[],
     };
     match try_route(method, target, request) {
         Ok(Route::Answer(reply)) => Route::Answer(reply.for_method(method)),
@@ -165,6 +167,7 @@ pub fn limits_of(method: &Method, target: &str, catalog: &Catalog) -> usize {
         Some((Endpoint::PutValue, bucket)) => {
             bucket_of(bucket, catalog).map_or(UNUSED_BODY_BYTES_MAX, |bucket| bucket.value_bytes_max as usize)
         }
+        Some((Endpoint::Follow, _)) => torc_redis::JobLimits::SMALL.job_bytes,
         Some((Endpoint::Redis, _)) => redis::BYTES_MAX,
         Some((Endpoint::DynamoDb, _)) => torc_dynamodb::limits::REQUEST_BYTES_MAX,
         Some((Endpoint::LoadEtcd, _)) => torc_etcd::limits::JSON_BYTES_MAX,
@@ -213,7 +216,7 @@ fn table_of(bucket: &str) -> Option<String> {
     is_of_table(&name).then_some(name)
 }
 
-fn try_route(method: &Method, target: &str, request: Request<'_>) -> Result<Route, Problem> {
+fn try_route(method: &Method, target: &str, mut request: Request<'_>) -> Result<Route, Problem> {
     let (path, query) = target.split_once('?').unwrap_or((target, ""));
     let PathMatch { resource, bucket, key } = find(path).ok_or_else(Problem::no_such_path)?;
     let operation = resource
@@ -221,6 +224,12 @@ fn try_route(method: &Method, target: &str, request: Request<'_>) -> Result<Rout
         .ok_or_else(|| no_such_method(method, resource))?;
     let permit = access::permit(operation.endpoint, bucket, query, request.rights)?;
     let query = Query::read(query, operation.parameters)?;
+    request.reaches = match operation.endpoint {
+        Endpoint::ShowBucket | Endpoint::DropBucket => &[Standing::Copy, Standing::Retired],
+        Endpoint::ImportRecord | Endpoint::ImportRecords => &[Standing::Copy],
+        Endpoint::ExportRecords | Endpoint::ReadSnapshot => &[Standing::Retired],
+        _ => &[],
+    };
     if operation.body != Content::Nothing {
         check_whole(request.headers)?;
     }
@@ -294,6 +303,11 @@ fn dispatch(
         Endpoint::ImportRecords => Route::Command(import::plan(bucket, &query, &request)?),
         Endpoint::ReadSnapshot => Route::Command(snapshot::read(bucket, &query, &request)?),
         Endpoint::RaiseRevision => Route::Command(snapshot::raise(bucket, &query, &request)?),
+        Endpoint::Follow => {
+            let name = String::from_utf8_lossy(&percent::decode(bucket).unwrap_or_default()).into_owned();
+            let step = Step::decode(body).ok_or_else(|| Problem::bad_request("the body is no step of a follower"))?;
+            order(Order::Follow(name, step))
+        }
         Endpoint::AcquireLock | Endpoint::RenewLock | Endpoint::ReleaseLock => {
             return Err(needs_agreement("a lock", &*request.bucket(bucket)?));
         }

@@ -86,8 +86,7 @@ impl Config {
         (self.is_redis_set && self.redis == RedisMode::Consistent && bucket.mode == Mode::Available).then(|| {
             format!(
                 "`redis = \"consistent\"` is ignored: it counts when a cluster is founded, and here database 0 is the \
-                 available bucket '{}'; to change that, run `torc bucket create app --mode consistent` and `torc \
-                 cluster set-database 0 app`",
+                 available bucket '{0}'; to change that, run `torc bucket convert {0} --mode consistent`",
                 bucket.name
             )
         })

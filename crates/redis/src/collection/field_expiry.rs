@@ -47,6 +47,8 @@ struct Clock {
     calendar: Option<u64>,
     /// Fields whose time is below this are due.
     due_ms: u64,
+    /// `now_ms` is close to the date.
+    is_date: bool,
 }
 
 /// The expiry of a field, as it is stored.
@@ -74,6 +76,7 @@ impl Clock {
             now_ms,
             calendar,
             due_ms,
+            is_date: tx.has_slots(),
         }
     }
 }
@@ -90,9 +93,14 @@ impl ExpiryRow {
         })
     }
 
-    /// True if the expiry was restored from the backup of another group, so that only its date (`wall_ms`) is exact.
+    /// True if the expiry was restored from the backup of another group, or copied from another bucket. Only its date
+    /// (`wall_ms`) is exact then.
     fn is_restored(&self, clock: Clock) -> bool {
-        self.calendar.is_some() && self.calendar != clock.calendar
+        match self.calendar {
+            Some(_) => self.calendar != clock.calendar,
+            // A bucket without slots counts from its founding, so its times are far below any date.
+            None => clock.is_date && self.at_ms < self.wall_ms / 2,
+        }
     }
 
     /// True if a row whose time has come must stay. A restored field expires by its date, since a steady calendar

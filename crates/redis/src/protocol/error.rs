@@ -1,6 +1,7 @@
 //! Why a command is refused. The texts are those that clients of Redis expect.
 
 use std::borrow::Cow;
+use torc_txn::follow::Role;
 
 use torc_txn::SweepError;
 use torc_txn::limits::{HELD_BYTES_MAX, KEY_BYTES_MAX};
@@ -84,6 +85,8 @@ impl From<torc_txn::Error> for Error {
             Cause::WrongKind => Self::WRONG_TYPE,
             Cause::Malformed => Self::SYNTAX,
             Cause::Damaged => Self::DAMAGED,
+            Cause::InRole(role @ Role::Loading) => Self::new(format!("LOADING {}", role.refusal())),
+            Cause::InRole(role) => Self::new(format!("READONLY {}", role.refusal())),
             Cause::ReadOnly => Self::new(format!("READONLY {}", torc_txn::READ_ONLY)),
             Cause::RequestIdReused => Self::fixed("REUSED the request id was used for another write of this key"),
             Cause::OverReplyLimit => Self::fixed("ERR the reply exceeds the caller's limit"),

@@ -7,15 +7,10 @@ use serde_json::json;
 use crate::dynamodb::{call, new_table, of_item};
 use crate::etcd::{self, ETCD, Gateway, putting};
 use crate::every_protocol::{http_answer, memcached_reply, redis_reply};
-use crate::harness::{Cluster, Reply, Settings, done, err, eventually, torc};
+use crate::harness::{Cluster, Reply, Settings, err, eventually, run, torc};
 use crate::memcached::talk;
 
 const WAIT: Duration = Duration::from_secs(60);
-
-#[track_caller]
-fn run(cluster: &Cluster, line: &str) -> String {
-    done(&torc(cluster, &Vec::from_iter(line.split(' '))))
-}
 
 #[track_caller]
 fn assert_refused(reply: Reply) {

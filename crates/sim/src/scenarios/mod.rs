@@ -10,6 +10,7 @@ mod chains;
 mod cleared_hashes;
 mod clock_steps;
 mod clock_ties;
+mod conversion;
 mod copies;
 mod counters;
 mod damage;
@@ -18,6 +19,8 @@ mod etcd;
 mod fences;
 mod field_counts;
 mod fixture;
+mod follower_link;
+mod following;
 mod full_disks;
 mod growth;
 mod idle_groups;
@@ -48,6 +51,7 @@ mod scrubs;
 mod slow_disks;
 mod slow_links;
 mod snapshots;
+mod source_bucket;
 mod split_bucket;
 mod splits;
 mod stale_reads;
@@ -136,6 +140,10 @@ scenarios! {
         the_network_parts_after_a_step_back,
     ]
     clock_ties: [a_slow_clock_wins_a_tie_and_is_outvoted]
+    conversion: [
+        a_bucket_is_converted_under_load,
+        a_conversion_is_aborted_without_its_copy,
+    ]
     copies: [
         a_bucket_is_dropped_and_made_again,
         a_fallback_that_has_stamped_becomes_the_replica,
@@ -188,6 +196,19 @@ scenarios! {
         a_large_count_crosses_the_wire,
         each_replica_has_missed_another_member,
         members_come_while_a_set_is_counted,
+    ]
+    following: [
+        a_copy_replaces_no_keys,
+        a_forced_switch_has_whole_transactions,
+        a_forced_switch_opens_the_complete_copy,
+        a_lock_and_a_request_id_outlast_a_switch,
+        a_rescued_group_stays_retired,
+        a_split_source_is_flushed_while_it_sweeps,
+        a_standby_follows_and_takes_over,
+        a_standby_that_is_too_far_behind_is_made_again,
+        a_switch_dies_at_every_step,
+        late_batches_change_nothing,
+        only_the_source_expires_keys,
     ]
     full_disks: [disks_fill_in_turn_and_then_together]
     growth: [

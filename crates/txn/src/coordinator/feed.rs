@@ -25,6 +25,7 @@ use crate::model::feed::window::Consumer;
 use crate::model::job::{Job, Replies};
 use crate::model::limits::NUMBER_MAX;
 use crate::model::names::{self, Name, Owner};
+use crate::model::role::Role;
 use crate::model::root::Root;
 use crate::model::slots::{SLOTS, SlotRange};
 use crate::model::transfer::{are_shipped, is_shipped};
@@ -166,6 +167,9 @@ async fn mark(coordinator: &mut Coordinator, kept_ms: u64) -> Attempt {
         return Ok(None);
     };
     let root = locks.root(0);
+    if root.role == Role::Loading {
+        return Err(Refusal::Unreadable);
+    }
     let wall_ms = locks.wall_ms;
     let lowest = locks.grants.iter().map(|granted| granted.grant.revision).min();
     let running_ms = locks.grants.iter().map(|granted| granted.grant.running_ms()).max();

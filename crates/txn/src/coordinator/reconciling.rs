@@ -17,7 +17,7 @@ use crate::model::page::Write;
 use crate::model::slots::SlotRange;
 use crate::model::transfer::is_shared;
 use crate::mutants::{Mutant, active};
-use crate::protocol::effects::{Effects, RECONCILED};
+use crate::protocol::effects::{Effects, RECONCILED, signal_of};
 use crate::protocol::locks::{GroupNumber, LOCK_EXPIRY_MS, LockMode};
 use crate::protocol::requests::{Reads, Reply, Request, SHARED_PAGE_BYTES_MAX};
 use crate::state::held_locks::{GroupGrant, HeldLocks};
@@ -163,10 +163,19 @@ fn effects(locks: &HeldLocks, all: &[GroupPage], wanted: &SharedRecords, is_last
     let mut root = locks.root(0);
     // The feed needs a revision for every change.
     root.revision += 1;
+    // A rescued group may have lost a change of the bucket's role.
+    let grants = || locks.grants.iter().map(|granted| &granted.grant);
+    let intact = grants()
+        .filter(|grant| !grant.is_unaligned)
+        .map(|grant| grant.role)
+        .max();
+    let role = intact.unwrap_or(root.role);
+    let differs = grants().any(|grant| grant.role != role) && !active(Mutant::RoleUnreconciled);
     let mut shares = locks.effects(&root, Vec::new(), Vec::new());
     for (share, held) in shares.iter_mut().zip(all) {
         share.is_of_bucket = is_last;
         share.signals.extend(is_last.then_some(RECONCILED));
+        share.signals.extend((is_last && differs).then(|| signal_of(role)));
         if !active(Mutant::SharedUnreconciled) {
             share.writes = difference(&held.records, wanted);
         }

@@ -10,12 +10,13 @@ use bytes::Bytes;
 
 use crate::database::run::{self, Coroutine};
 use crate::feed::language::FeedLanguage;
+use crate::follow::language::FollowLanguage;
 use crate::language::{Language, ListedPage};
 use crate::model::access_plan::AccessPlan;
 use crate::model::answers::CallId;
 use crate::model::cleanups::Trim;
 use crate::model::error::Error;
-use crate::model::job::{FEED_LANGUAGE, GROUP_LANGUAGE, Job, LanguageId};
+use crate::model::job::{FEED_LANGUAGE, Job, LanguageId};
 use crate::model::names::Name;
 use crate::model::page::Write;
 use crate::participant::language::GroupLanguage;
@@ -44,12 +45,12 @@ impl Languages {
         self
     }
 
-    /// Adds the two languages that every database has: that of the feed, and that of coordinator tasks.
+    /// Adds the languages that every database has.
     pub(crate) fn with_builtin(self) -> Self {
-        if self.has(FEED_LANGUAGE) && self.has(GROUP_LANGUAGE) {
+        if self.has(FEED_LANGUAGE) {
             self
         } else {
-            self.with(FeedLanguage).with(GroupLanguage)
+            self.with(FeedLanguage).with(GroupLanguage).with(FollowLanguage)
         }
     }
 
@@ -83,10 +84,7 @@ impl Languages {
     }
 
     pub(crate) fn sweep_tasks(&self) -> Vec<SweepTask> {
-        let of_clients = self
-            .0
-            .iter()
-            .filter(|known| ![FEED_LANGUAGE, GROUP_LANGUAGE].contains(&known.id));
+        let of_clients = self.0.iter().filter(|known| known.id.is_of_clients());
         of_clients
             .flat_map(|known| known.language.clone().sweep_tasks())
             .collect()

@@ -28,6 +28,7 @@ use crate::model::name_hasher::NameHasher;
 use crate::model::names::{self, Name};
 use crate::model::page::Fronts;
 use crate::model::redirect::{Obstacle, Redirect};
+use crate::model::role::Role;
 use crate::model::step::{Done, Ending, Given, Step};
 use crate::mutants::{Mutant, active};
 use crate::participant::checkpoints;
@@ -311,6 +312,9 @@ impl Database {
 
     fn finish(&mut self, ending: Option<Ending>) -> Done {
         let mut state = self.tx.state();
+        if state.root.role == Role::Standby && self.call.is_some_and(|call| call.language.is_of_clients()) {
+            state.forget_changes();
+        }
         let mut signals = state.take_signals();
         if state.write_set.feed_buffer.is_on {
             state.keep_all();

@@ -8,7 +8,7 @@ use crate::eviction;
 use crate::language::Language;
 use crate::model::answers::{Answer, CallId};
 use crate::model::error::{Error, Result};
-use crate::model::job::{FEED_LANGUAGE, GROUP_LANGUAGE, Job};
+use crate::model::job::{GROUP_LANGUAGE, Job};
 use crate::model::names;
 use crate::model::root::Root;
 use crate::model::slots::slot_of;
@@ -34,7 +34,7 @@ pub(crate) async fn run<L: Language>(language: Rc<L>, tx: Rc<Tx>, call: CallId, 
         tx.state().write_set.is_new = true;
     }
     open(&tx).await?;
-    let has_heads = L::KEY_PREFIX.is_none() && ![FEED_LANGUAGE, GROUP_LANGUAGE].contains(&job.language());
+    let has_heads = L::KEY_PREFIX.is_none() && L::ID.is_of_clients();
     if job.may_write() && tx.state().has_size() && has_heads {
         let has_room = Box::pin(eviction::make_room(&tx)).await;
         let mut state = tx.state();
@@ -48,6 +48,9 @@ pub(crate) async fn run<L: Language>(language: Rc<L>, tx: Rc<Tx>, call: CallId, 
     if !job.body().is_empty() {
         if job.language() != GROUP_LANGUAGE {
             tx.state().check_serving()?;
+        }
+        if L::ID.is_of_clients() {
+            tx.state().admit_client()?;
         }
         language.run(tx, &job).await?;
     }

@@ -6,6 +6,7 @@ use bytes::Bytes;
 
 use crate::database::Database;
 use crate::model::names;
+use crate::model::role::Role;
 use crate::model::root::Guarantee;
 use crate::model::size_limit::Stored;
 use crate::model::slots::SlotRange;
@@ -59,6 +60,18 @@ impl Database {
             return None;
         }
         Guarantee::ALL.into_iter().find(is_used)
+    }
+
+    /// The role is `Open` until the first job has run.
+    pub fn role(&self) -> Role {
+        self.tx.state().root.role
+    }
+
+    /// True while the bucket is a copy whose source may send it strays, or is not open for other reasons. It must not
+    /// split then.
+    pub fn must_stay_whole(&self) -> bool {
+        let root = self.tx.state().root;
+        root.role != Role::Open && (root.has_strays || !root.role.is_following())
     }
 
     /// True if this or an earlier leader has found that the group's first split would slow too much of its work.

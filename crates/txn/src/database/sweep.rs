@@ -9,6 +9,7 @@ use crate::eviction;
 use crate::expiry::{orphans, sweep};
 use crate::feed::trimming;
 use crate::model::error::{Error, Result};
+use crate::model::role::Role;
 use crate::model::step::Ending;
 use crate::mutants::{Mutant, active};
 use crate::participant::{checkpoints, orphaned_ranges};
@@ -22,23 +23,29 @@ const OPENING: &str = "reading of the bucket's state";
 /// A database's tasks, in the order in which they run.
 pub(crate) struct Sweep {
     first: Vec<SweepTask>,
+    /// In place of `first` and `of_languages`, while the bucket is not open. Only a source changes its copy's keys.
+    resting: Vec<SweepTask>,
     of_languages: Vec<SweepTask>,
     last: Vec<SweepTask>,
 }
 
 impl Sweep {
     pub(crate) fn new(languages: &Languages) -> Self {
+        // The count must precede all writes of its step.
+        let count = || SweepTask::new("count of the size", async |tx| size::count(tx).await);
+        let flushed = || SweepTask::new("cleanup of flushed keys", async |tx| orphans::empty_flushed(tx).await);
+        let answers = || SweepTask::new("expiry of stored answers", async |tx| sweep::forget_answers(tx).await);
         Self {
             first: vec![
-                // The count must precede all writes of its step.
-                SweepTask::new("count of the size", async |tx| size::count(tx).await),
+                count(),
                 SweepTask::new("expiry of keys", async |tx| sweep::expire_keys(tx).await),
                 SweepTask::new("cleanup of deleted keys", async |tx| orphans::clean_up(tx).await),
-                SweepTask::new("cleanup of flushed keys", async |tx| orphans::empty_flushed(tx).await),
+                flushed(),
                 SweepTask::new("moving of renamed keys", async |tx| strays::move_next(tx).await),
-                SweepTask::new("expiry of stored answers", async |tx| sweep::forget_answers(tx).await),
+                answers(),
                 SweepTask::new("eviction", async |tx| eviction::make_room_in_background(tx).await),
             ],
+            resting: vec![count(), flushed(), answers()],
             of_languages: languages.sweep_tasks(),
             last: vec![
                 SweepTask::new("trimming of the change feed", async |tx| trimming::trim(tx).await),
@@ -62,12 +69,17 @@ impl Sweep {
         tx.state().check_locks();
         let mut is_more = false;
         if !tx.state().root.restored.is_loading() && !tx.state().awaits_slots() && !tx.state().has_lost_split() {
-            is_more |= run_tasks(&tx, &self.first).await;
-            orphans::update_backlog(&tx);
-            // A language's tasks depend on the shared records, which say for instance which items expire. After a
-            // rescue (the refounding of a group that has lost its majority) they may be out of date.
-            if !tx.state().is_unaligned() {
-                is_more |= run_tasks(&tx, &self.of_languages).await;
+            if tx.state().root.role == Role::Open || active(Mutant::StandbyExpiresKeys) {
+                is_more |= run_tasks(&tx, &self.first).await;
+                orphans::update_backlog(&tx);
+                // A language's tasks depend on the shared records, which say for instance which items expire. After a
+                // rescue (the refounding of a group that has lost its majority) they may be out of date.
+                if !tx.state().is_unaligned() {
+                    is_more |= run_tasks(&tx, &self.of_languages).await;
+                }
+            } else {
+                is_more |= run_tasks(&tx, &self.resting).await;
+                tx.state().backlog = Default::default();
             }
             is_more |= run_tasks(&tx, &self.last).await;
         }

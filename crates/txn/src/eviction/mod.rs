@@ -10,6 +10,7 @@ use crate::expiry::orphans::{has_cleanups, run_cleanups_now, run_latest_cleanup}
 use crate::model::events::KeyChange;
 use crate::model::head::Head;
 use crate::model::limits::{PIPELINE_BYTES, PIPELINE_WORK};
+use crate::model::role::Role;
 use crate::model::size_limit::Eviction;
 use crate::model::sweep::{SweepProgress, SweepResult};
 use crate::state::job::write_set::Traces;
@@ -68,7 +69,8 @@ async fn unchecked(tx: &Tx, eviction: impl Future<Output = bool>) -> bool {
         let state = &mut *tx.state();
         // A transaction's groups have made room when they granted its locks.
         let is_coordinated = state.scope.held_locks().is_some();
-        if is_coordinated || state.root.restored.is_loading() || state.awaits_slots() || state.has_lost_split() {
+        let is_held = state.root.restored.is_loading() || state.root.role != Role::Open;
+        if is_coordinated || is_held || state.awaits_slots() || state.has_lost_split() {
             return true;
         }
         std::mem::replace(&mut state.write_set.access.is_unchecked, true)

@@ -16,7 +16,9 @@ use crate::model::limits::PAGE_RECORDS_MAX;
 use crate::model::names::{self, Name};
 use crate::model::page::{Page, Write};
 use crate::model::redirect::{Need, Obstacle};
+use crate::model::role::Role;
 use crate::model::root::{Restored, Root};
+use crate::model::transfer::slotted_from;
 use crate::mutants::{Mutant, active};
 use crate::state::leader::State;
 use crate::tx::{PassedLoss, Tx};
@@ -82,6 +84,9 @@ impl Language for FeedLanguage {
 
 async fn mark(tx: &Tx, consumer: Consumer, kept_ms: u64, reply: &mut Vec<u8>) -> std::result::Result<(), Refusal> {
     let context = tx.context();
+    if tx.state().root.role == Role::Loading {
+        return Err(Refusal::Unreadable);
+    }
     tx.keep_feed(consumer, kept_ms, tx.last_revision()).await?;
     let time_ms = tx.state().running_ms();
     let root = &mut tx.state().root;
@@ -121,9 +126,15 @@ async fn read(tx: &Tx, consumer: Consumer, from: Position, reply: &mut Vec<u8>) 
     Ok(())
 }
 
-/// A page of the data, without the records that `is_wanted` refuses.
+/// A page of the data, without the records that `is_wanted` refuses. From a name among the answers, it begins with the
+/// results of writes with request ids.
 pub(crate) async fn page(tx: &Tx, from: Name, end: Option<Name>, is_wanted: impl Fn(&Name) -> bool) -> CopiedPage {
-    let (mut range, mut after) = names::data_from(from, PAGE_RECORDS_MAX);
+    let is_wanted = |name: &Name| (names::is_data(name) || names::is_request(name)) && is_wanted(name);
+    let (mut range, mut after) = if from.starts_with(names::ANSWERS) {
+        slotted_from(from)
+    } else {
+        names::data_from(from, PAGE_RECORDS_MAX)
+    };
     if let Some(end) = end.filter(|end| range.start < *end && *end < range.end) {
         range.end = end.clone();
         after = Some(end);
@@ -218,6 +229,7 @@ fn finish(state: &mut State, stage: u64, mark: &BackupPoint, revision: u64) -> s
         feed: state.root.feed,
         outages: state.root.outages,
         fence: state.root.fence,
+        role: Role::Open,
         restored,
         ..root
     });

@@ -11,6 +11,7 @@ use crate::model::feed::calls::{BackupPoint, Call, Refusal};
 use crate::model::feed::entries::{Payload, put_write};
 use crate::model::feed::records::Record;
 use crate::model::limits::ITEM_BYTES;
+use crate::model::names;
 
 /// A batch of pages is full at this size. It is small, because a client's job may have to wait for it.
 const PAGES_BYTES: usize = 32 << 10;
@@ -61,7 +62,9 @@ impl Loader {
             return Ok(());
         }
         let Payload { entries, root } = Payload::decode(&record.payload).ok_or(Refusal::Malformed)?;
-        for (name, value) in entries.iter().flat_map(|entry| &entry.writes) {
+        for (name, value) in
+            (entries.iter().flat_map(|entry| &entry.writes)).filter(|(name, _)| !names::is_request(name))
+        {
             self.push(name, value.as_deref());
         }
         self.stage += 1;

@@ -10,6 +10,7 @@ use crate::model::feed::records::{PAGE_BYTES, Position, Record, Records, TOPIC_K
 use crate::model::feed::window::Consumer;
 use crate::model::limits::PAGE_RECORDS_MAX;
 use crate::model::names::{self, Name};
+use crate::model::role::Role;
 use crate::model::root::Guarantee;
 use crate::mutants::{Mutant, active};
 use crate::tx::Tx;
@@ -89,6 +90,8 @@ impl Tx {
         let floor = self.feed_floor().await?;
         let window = self.state().root.feed.window;
         let own_floor = match consumer {
+            // The changes of a retired bucket's keys happen elsewhere.
+            Consumer::Watcher if self.state().root.role >= Role::Converting => None,
             Consumer::Watcher => window.floor_at(self.state().running_ms()),
             Consumer::Backup => Some(0),
         };

@@ -59,6 +59,8 @@ pub struct JobContext {
     pub may_split: bool,
     /// It is the bucket of DynamoDB's tables, which has neither keys nor watchers.
     pub has_tables: bool,
+    /// Not 0 in a bucket that has replaced another one. It tells its cursors from those of that bucket.
+    pub cursor_tag: u16,
     pub asker: Asker,
 }
 

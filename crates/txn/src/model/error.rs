@@ -1,5 +1,7 @@
 //! Why an operation or a job is refused. Each language has its own messages for these errors.
 
+use crate::model::role::Role;
+
 pub type Result<T> = std::result::Result<T, Error>;
 
 /// The failed operation, or the part of the job that was not settled, has written nothing.
@@ -19,6 +21,8 @@ pub enum Error {
     AboveShare { bytes: usize, bytes_max: u64 },
     /// The bucket is read-only.
     ReadOnly,
+    /// The bucket is a standby, or serves no clients at all.
+    InRole(Role),
     /// The job writes too much.
     WritesTooLarge { bytes_max: usize },
     /// The replies exceed the leader's limits, or those of their encoding.

@@ -33,6 +33,8 @@ pub const FEED_LANGUAGE: LanguageId = LanguageId(0x7f);
 
 pub const GROUP_LANGUAGE: LanguageId = LanguageId(0x7e);
 
+pub const FOLLOW_LANGUAGE: LanguageId = LanguageId(0x7d);
+
 /// A language, flags, a body, and the key that the body declares. A job with an empty body does nothing.
 #[derive(Clone, Debug, Eq)]
 pub struct Job {
@@ -62,6 +64,14 @@ pub struct JobWriter(Vec<u8>);
 /// Identifies a language in its jobs. A job may be sent in a new language only once all members of the cluster know it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LanguageId(pub u8);
+
+impl LanguageId {
+    /// False for the languages that every database has: of the feed, of coordinator tasks and of followers.
+    #[inline]
+    pub fn is_of_clients(self) -> bool {
+        self.0 < FOLLOW_LANGUAGE.0
+    }
+}
 
 impl Job {
     /// A job that another node has sent. It must pass [`Languages::check`](crate::Languages::check) before it runs.

@@ -42,6 +42,8 @@ pub const ROOT: Name = Bytes::from_static(b"\0\0R\0\0\0\0\0");
 pub(crate) const ANSWERS: &[u8] = b"\0\0A";
 /// The record with the state of a split bucket's group.
 pub(crate) const GROUP: Name = Bytes::from_static(b"\0\0C\0\0\0\0\0");
+/// The [follow record](crate::model::follow::state). It and the staged parts belong to slot 0.
+pub(crate) const FOLLOW: Name = Bytes::from_static(b"\0\0K\0\0\0\0\0");
 pub(crate) const TXN_RECORDS: &[u8] = b"\0\0B";
 pub(crate) const CLEANUPS: &[u8] = b"\0\0N";
 /// The space in which a transaction tells groups what to do to their topics. No such record is ever stored.
@@ -171,6 +173,16 @@ pub(crate) fn request(hash: u64, key: &[u8]) -> Name {
     joined(&front(0, b'A', hash), &[&hash.to_be_bytes(), b"request", key])
 }
 
+#[inline]
+pub(crate) fn is_request(name: &[u8]) -> bool {
+    name.starts_with(ANSWERS) && name.get(16..23) == Some(b"request")
+}
+
+/// The name of a part of a large transaction that a copy has yet to apply.
+pub(crate) fn staged_part(index: u32) -> Name {
+    joined(&FOLLOW, &[&index.to_be_bytes()])
+}
+
 /// The name of a *lasting* record: one that no flush deletes.
 pub fn lasting(space: u8, rest: &[u8]) -> Name {
     joined(&front(0, b'L', space.into()), &[rest])
@@ -243,12 +255,12 @@ pub fn owner_of(name: &[u8]) -> Owner {
     match name {
         [0, 0, b'L', 0, 0, 0, 0, TIMED_KEYS, _, _, _, _, _, _, _, _, key @ ..] => Owner::Slot(slot_of(key)),
         [0, 0, b'L', ..] => Owner::Everywhere,
-        [0, 0, b'A', ..] if name.get(16..23) == Some(b"request") => Owner::Slot(slot_of(&name[23..])),
+        [0, 0, b'A', ..] if is_request(name) => Owner::Slot(slot_of(&name[23..])),
         [0, 0, b'N', ..] if let Some(id) = name.get(16..).and_then(<[u8]>::first_chunk) => {
             Owner::Slot(slot_of_id(u64::from_be_bytes(*id)))
         }
         [0, 0, b'D', 0xff, 0xff, ..] => Owner::Everywhere,
-        [0, 0, b'D' | b'E', ..] => Owner::Slot(slot_in(name)),
+        [0, 0, b'D' | b'E' | b'K', ..] => Owner::Slot(slot_in(name)),
         [0, 0, ..] | [] | [_] | [_, _] => Owner::Group,
         [_, _, b'H' | b'E', ..] => Owner::Slot(slot_in(name)),
         [_, _, b'X', ..] => name.get(16..).map_or(Owner::Group, |key| Owner::Slot(slot_of(key))),

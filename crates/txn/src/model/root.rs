@@ -8,6 +8,7 @@ use crate::model::codec::{Reader, put_number};
 use crate::model::context::JobContext;
 use crate::model::feed::window::WatchWindow;
 use crate::model::names;
+use crate::model::role::Role;
 use crate::model::slots::{SLOTS, slot_of};
 use crate::model::write_fence::WriteFence;
 
@@ -17,6 +18,8 @@ const HAS_SLOT_NAMES: u64 = 1 << 3;
 const HAS_STRAYS: u64 = 1 << 4;
 const HAS_CROSSING_WORK: u64 = 1 << 5;
 const HAS_FENCE: u64 = 1 << 6;
+/// The flags are below this. The number of the role is counted in it.
+const ROLE: u64 = 1 << 7;
 /// Each flush begins a new *generation*, a prefix of the keys' records. This many are used in rotation. The expiry
 /// sweep empties one before it is used again.
 pub(crate) const GENERATIONS: u64 = 0xfe00;
@@ -60,6 +63,8 @@ pub(crate) struct Root {
     pub guarantees: u8,
     /// The fence by which the group was last closed. It is stored after the flags, unless it is 0.
     pub fence: WriteFence,
+    /// It is stored with the flags.
+    pub role: Role,
     /// The job runs in a group or a transaction. This field is not stored.
     pub is_split: bool,
 }
@@ -168,6 +173,11 @@ impl Root {
         self.has_slot_names || self.is_split
     }
 
+    /// Adds those of these bits that stand for a [`Guarantee`].
+    pub(crate) fn take_guarantees(&mut self, bits: u8) {
+        self.guarantees |= bits % HAS_SLOT_NAMES as u8;
+    }
+
     #[inline]
     pub(crate) fn hash(&self, key: &[u8]) -> u64 {
         let hash = XxHash3_64::oneshot_with_seed(self.salt, key);
@@ -203,7 +213,8 @@ impl Root {
             + HAS_SLOT_NAMES * u64::from(self.has_slot_names)
             + HAS_STRAYS * u64::from(self.has_strays)
             + HAS_CROSSING_WORK * u64::from(self.has_crossing_work)
-            + HAS_FENCE * u64::from(self.fence.0 > 0);
+            + HAS_FENCE * u64::from(self.fence.0 > 0)
+            + ROLE * self.role as u64;
         let version = match self.calendar_shift_ms {
             _ if flags != 0 => 7,
             _ if feed.window.exists() => 6,
@@ -291,7 +302,8 @@ impl Root {
             };
         }
         if version > 6 {
-            let flags = reader.number().filter(|flags| *flags < 2 * HAS_FENCE)?;
+            let flags = reader.number()?;
+            root.role = Role::from_number(flags / ROLE)?;
             root.guarantees = (flags % HAS_SLOT_NAMES) as u8;
             root.has_slot_names = flags & HAS_SLOT_NAMES != 0;
             root.has_strays = flags & HAS_STRAYS != 0;
@@ -377,7 +389,7 @@ mod tests {
         assert_eq!(root.encode(), with_flags(28));
         assert_eq!(Root::decode(&with_flags(28)), Some(root));
         assert_eq!(
-            Root::decode(&Bytes::from([&[7, 1][..], &[0; 21], &[128, 1]].concat())),
+            Root::decode(&Bytes::from([&[7, 1][..], &[0; 21], &[128, 5]].concat())),
             None
         );
     }
@@ -391,6 +403,17 @@ mod tests {
             ..Root::default()
         };
         assert_eq!(root.encode(), [&[7, 1][..], &[0; 21], &[64, 5, 0, 9]].concat());
+        assert_eq!(Root::decode(&root.encode()), Some(root));
+    }
+
+    #[test]
+    fn the_root_of_a_retired_group_has_these_bytes_for_ever() {
+        let root = Root {
+            salt: 1,
+            role: Role::Retired,
+            ..Root::default()
+        };
+        assert_eq!(root.encode(), [&[7, 1][..], &[0; 21], &[128, 4]].concat());
         assert_eq!(Root::decode(&root.encode()), Some(root));
     }
 

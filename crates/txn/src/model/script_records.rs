@@ -17,12 +17,25 @@ pub(crate) const FLUSH: u8 = b'r';
 pub(crate) const TEXTS: u8 = b's';
 pub(crate) const SHELVES: u8 = b't';
 pub(crate) const NEW: u8 = b'u';
+pub(crate) const SPACES: [u8; 4] = [FLUSH, TEXTS, SHELVES, NEW];
 
 /// Which command has stored a script's text: `EVAL` or `SCRIPT LOAD`. Each has a part of the cache, a *shelf*.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Shelf {
     Evaluated = 0,
     Loaded = 1,
+}
+
+impl Shelf {
+    /// Reads the record of a text.
+    pub(crate) fn with_text(record: &Bytes) -> Option<(Self, Bytes)> {
+        let shelf = if *record.first()? == 0 {
+            Self::Evaluated
+        } else {
+            Self::Loaded
+        };
+        Some((shelf, record.slice(1..)))
+    }
 }
 
 /// A script on its way to a group.

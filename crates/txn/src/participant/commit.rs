@@ -83,6 +83,7 @@ pub(crate) async fn lock(tx: &Tx, wanted: LockRequest, reads: Reads) -> Reply {
         wall_ms: state.root.feed.wall_ms,
         is_full: state.context.is_full,
         fence: state.fence(),
+        role: state.root.role,
         is_behind: state.scope.group().is_some_and(|group| group.is_behind),
         is_unaligned: state.is_unaligned(),
         statistics,

@@ -2,17 +2,13 @@
 //! keys' main records) and elements, and derives the rest itself: the key count, the expiry index, the deletions for
 //! `WATCH`, and the feed.
 
-use bytes::Bytes;
-
-use crate::model::answers::Answer;
 use crate::model::error::Result;
 use crate::model::feed::records::Position;
 use crate::model::feed::window::Consumer;
-use crate::model::head::Head;
-use crate::model::names::{self, Name};
+use crate::model::names;
 use crate::mutants::{Mutant, active};
 use crate::participant::checkpoints;
-use crate::protocol::effects::{Effects, RAISED, RECONCILED};
+use crate::protocol::effects::{Effects, RAISED, RECONCILED, role_in};
 use crate::state::job::feed_buffer::FixedEntry;
 use crate::state::leader::State;
 use crate::tx::Tx;
@@ -27,6 +23,7 @@ impl Effects {
     /// may follow the call, because an abort would not roll back the leader's memory.
     pub(crate) async fn apply(self, tx: &Tx, first_slot: u16) -> Result<()> {
         checkpoints::on_transaction(tx, self.revision);
+        let role = self.signals.iter().find_map(role_in);
         let may_align = self.signals.contains(&RECONCILED);
         {
             let state = &mut *tx.state();
@@ -43,7 +40,7 @@ impl Effects {
             if !self.writes.is_empty() || !active(Mutant::RevisionNotRaised) {
                 state.root.revision = state.root.revision.max(self.revision);
             }
-            if self.signals.contains(&RAISED) {
+            if self.signals.contains(&RAISED) || state.root.role.is_following() {
                 state.raise(self.revision);
             }
             if self.flushes > state.root.flushes && !(self.writes.is_empty() && active(Mutant::FlushSkipsGroup)) {
@@ -75,37 +72,9 @@ impl Effects {
             state.save_group();
             state.write_set.signals.wakes_all = true;
         }
-        Ok(())
-    }
-}
-
-impl State {
-    /// Replaces `old` with a record that was made elsewhere, and updates all that the group derives from it.
-    pub(crate) fn adopt(&mut self, name: Name, old: Option<Bytes>, mut record: Option<Bytes>, revision: u64) {
-        if names::is_head(&name) {
-            let key = &name[8..];
-            self.root.keys = (self.root.keys + u64::from(record.is_some())).saturating_sub(old.is_some().into());
-            if record.is_none() {
-                self.deletions.record(self.root.class(key), revision);
-            }
-            let expiry_ms = |record: &Option<Bytes>| Some(Head::decode(record.as_ref()?)?.expiry?.at_ms);
-            self.replace_expiry(key, expiry_ms(&old), expiry_ms(&record));
-        } else if name.starts_with(names::CLEANUPS) {
-            self.on_slotted_cleanup(&name);
-        } else if name.starts_with(names::ANSWERS) {
-            // Stored answers expire by this group's time, which differs from that of their origin.
-            let answer = record.as_ref().and_then(Answer::decode);
-            let time_ms = self.context.time_ms;
-            let time_ms = if self.awaits_slots() { None } else { Some(time_ms) };
-            record = answer.map(|answer| {
-                let time_ms = time_ms.unwrap_or(answer.time_ms);
-                Answer { time_ms, ..answer }.encode()
-            });
-        } else if name.starts_with(&names::lasting(names::TIMED_KEYS, b"")) {
-            self.start_steady_calendar();
-            let lowest = &mut self.group().lowest_timed_key;
-            *lowest = Some(lowest.as_ref().map_or(&name, |lowest| lowest.min(&name)).clone());
+        if let Some(role) = role {
+            state.take_role(role);
         }
-        self.write_set.write(name, record);
+        Ok(())
     }
 }

@@ -18,6 +18,7 @@ use crate::model::feed::records::{PAGE_BYTES, Topic};
 use crate::model::limits::PAGE_RECORDS_MAX;
 use crate::model::names::{self, Name, Owner};
 use crate::model::page::Write;
+use crate::model::role::Role;
 use crate::model::root::{Feed, Outages, Restored, Root};
 use crate::model::slots::SlotRange;
 use crate::model::transfer::{is_copied, length_of, skip_to, slotted_from};
@@ -396,6 +397,11 @@ pub(crate) async fn inherit(tx: &Tx, inheritance: &Inheritance, fork: Option<For
             state.root.fence
         } else {
             parent.fence
+        },
+        role: if active(Mutant::ChildForgetsRole) {
+            Role::Open
+        } else {
+            parent.role
         },
         outages: Outages {
             shift_ms: parent.outages.total_ms().wrapping_sub(state.root.outages.own_ms),

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::model::limits::{ITEM_BYTES, JobLimits, NUMBER_MAX};
 use crate::model::page::Write;
+use crate::model::role::Role;
 use crate::model::transfer::are_shipped;
 
 /// Signals wake the jobs that wait for them. This one only marks the last transaction of
@@ -12,6 +13,18 @@ use crate::model::transfer::are_shipped;
 pub(crate) const RECONCILED: Bytes = Bytes::from_static(b"\xfb");
 /// This signal only marks the transaction of a [`Call::Raise`](crate::feed::Call::Raise). No job waits for it.
 pub(crate) const RAISED: Bytes = Bytes::from_static(b"\xf9");
+
+/// The first byte of the signal that gives the groups another role. No job waits for it.
+const NEW_ROLE: u8 = 0xf8;
+
+pub(crate) fn signal_of(role: Role) -> Bytes {
+    vec![NEW_ROLE, role as u8].into()
+}
+
+pub(crate) fn role_in(signal: &Bytes) -> Option<Role> {
+    let [NEW_ROLE, number] = signal[..] else { return None };
+    Role::from_number(number.into())
+}
 
 /// What a transaction changes in one group.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]

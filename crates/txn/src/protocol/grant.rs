@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::model::limits::NUMBER_MAX;
 use crate::model::page::Write;
+use crate::model::role::Role;
 use crate::model::slots::SlotSet;
 use crate::model::statistics::Statistics;
 use crate::model::write_fence::WriteFence;
@@ -50,9 +51,12 @@ pub(crate) struct Grant {
     /// The part of `time_ms` for which the group has been down. It is encoded after the appendix, unless it is 0.
     #[serde(skip)]
     pub outage_ms: u64,
-    /// It is encoded after `outage_ms`, unless it is 0.
+    /// It is encoded after `outage_ms`, unless both it and the role have their defaults.
     #[serde(skip)]
     pub fence: WriteFence,
+    /// It is encoded with the fence.
+    #[serde(skip)]
+    pub role: Role,
 }
 
 /// The fields of a grant that are encoded after the reply, and left out if all are empty.

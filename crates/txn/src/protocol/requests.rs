@@ -194,7 +194,9 @@ pub(crate) enum Reply {
 impl Reply {
     pub(crate) fn to_bytes(&self) -> Bytes {
         match self {
-            Self::Granted(grant) if grant.fence.0 > 0 => encode(&(self, &grant.appendix, grant.outage_ms, grant.fence)),
+            Self::Granted(grant) if (grant.fence, grant.role) != Default::default() => {
+                encode(&(self, &grant.appendix, grant.outage_ms, grant.fence, grant.role))
+            }
             Self::Granted(grant) if grant.outage_ms > 0 => encode(&(self, &grant.appendix, grant.outage_ms)),
             Self::Granted(grant) if grant.appendix != Appendix::default() => encode(&(self, &grant.appendix)),
             _ => encode(self),
@@ -211,7 +213,11 @@ impl Reply {
                 if !rest.is_empty() {
                     let (outage_ms, rest) = postcard::take_from_bytes(rest).ok()?;
                     grant.outage_ms = outage_ms;
-                    grant.fence = if rest.is_empty() { WriteFence(0) } else { decode(rest)? };
+                    (grant.fence, grant.role) = if rest.is_empty() {
+                        Default::default()
+                    } else {
+                        decode(rest)?
+                    };
                 }
                 Some(Self::Granted(grant))
             }

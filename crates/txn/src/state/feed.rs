@@ -29,11 +29,16 @@ impl State {
                 && !(is_split && names::is_expiry(name))
                 && (has_scripts || !script_records::is_cached(name))
         };
+        // A follower needs the results of writes with request ids, or a retry after the switch would write again.
+        let has_requests = self.context.has_release_0_6 && !active(Mutant::RequestIdsLeftBehind);
+        let is_new_request = |(name, record): &Write| has_requests && record.is_some() && names::is_request(name);
         let running_ms = self.running_ms();
         let root = &mut self.root;
         let feed_buffer = &mut self.write_set.feed_buffer;
         let writes = self.write_set.writes.since(&savepoint.writes);
-        let mut writes = writes.filter(|(name, _)| is_in_feed(name)).peekable();
+        let mut writes = writes
+            .filter(|write| is_in_feed(&write.0) || is_new_request(write))
+            .peekable();
         let flags = if root.flushes == savepoint.root.flushes {
             0
         } else {

@@ -15,7 +15,7 @@ use crate::model::statistics::Statistics;
 use crate::model::transfer::is_shipped;
 use crate::model::write_fence::WriteFence;
 use crate::mutants::{Mutant, active};
-use crate::protocol::effects::Effects;
+use crate::protocol::effects::{Effects, signal_of};
 use crate::protocol::grant::Grant;
 use crate::protocol::locks::{GroupNumber, LockHandle, LockMode, TxnId};
 
@@ -184,6 +184,7 @@ impl HeldLocks {
             is_split: true,
             revision: self.each(|grant| grant.revision).take(counted).max().unwrap_or(0),
             keys: (self.each(|grant| grant.statistics.keys * u64::from(grant.flushes == flushes))).sum(),
+            role: self.each(|grant| grant.role).max().unwrap_or_default(),
             flushes,
             flushes_swept: self.each(|grant| grant.flushes_swept).min().unwrap_or(0),
             outages: Outages {
@@ -226,6 +227,7 @@ impl HeldLocks {
             is_of_bucket: self.is_bucket,
             wall_ms: self.wall_ms,
             expiry_held_until_ms: is_hold_changed.then(|| root.expiry_held_until_ms.saturating_sub(self.lag_ms(index))),
+            signals: Vec::from_iter((root.role != before.role).then(|| signal_of(root.role))),
             ..Effects::default()
         };
         let mut all = Vec::from_iter((0..self.grants.len()).map(of_group));

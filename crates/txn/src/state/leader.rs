@@ -24,6 +24,9 @@ use crate::state::job::write_set::WriteSet;
 use crate::state::scope::Scope;
 use crate::state::table::Table;
 
+/// A rescue continues far more than this above the lowest revision.
+pub(crate) const COVERED_BY_RESCUE: u64 = 1 << 42;
+
 #[derive(Default)]
 pub(crate) struct State {
     /// The root (the record with the bucket's counters), with the running job's changes.
@@ -94,9 +97,7 @@ impl State {
 
     /// Makes later revisions higher than this one, also after a rescue.
     pub(crate) fn raise(&mut self, revision: u64) {
-        /// A rescue continues far more than this above the minimum. Raising the minimum ends all readers of the feed,
-        /// so it stays for a smaller jump.
-        const COVERED_BY_RESCUE: u64 = 1 << 42;
+        // Raising the minimum ends all readers of the feed, so it stays for a small jump.
         self.root.revision = self.root.revision.max(revision);
         if revision > self.revision_min() + COVERED_BY_RESCUE {
             self.root.restored.revision_min = revision - self.context.revision_min;

@@ -5,6 +5,7 @@
 //! above `leader.rs` add its methods by subject.
 
 pub(crate) mod access;
+mod adoption;
 pub(crate) mod background;
 pub(crate) mod changed_keys;
 pub(crate) mod deletions;
@@ -17,6 +18,7 @@ pub(crate) mod keys;
 pub(crate) mod leader;
 pub(crate) mod locking;
 pub(crate) mod reads;
+mod roles;
 pub(crate) mod savepoints;
 pub(crate) mod scope;
 pub(crate) mod size;

@@ -5,6 +5,7 @@ use bytes::Bytes;
 use crate::model::error::{Error, Result};
 use crate::model::head::Kind;
 use crate::model::limits::{PIPELINE_BYTES, PIPELINE_WORK};
+use crate::model::role::Role;
 use crate::state::leader::State;
 use crate::tx::Tx;
 
@@ -18,10 +19,13 @@ impl Tx {
         self.state().write_set.may_write
     }
 
-    /// Fails if the bucket is read-only. A language calls this before an operation by which a client may change data.
+    /// Fails if the bucket takes no writes. A language calls this before a client may change data.
     #[inline]
     pub fn check_open(&self) -> Result<()> {
-        if self.state().fence().is_closed() {
+        let state = self.state();
+        if state.root.role != Role::Open {
+            Err(Error::InRole(state.root.role))
+        } else if state.fence().is_closed() {
             Err(Error::ReadOnly)
         } else {
             Ok(())

@@ -14,6 +14,8 @@ impl Tx {
         let state = self.state();
         let grant = state.scope.held_locks().and_then(|locks| locks.grant_of(slot_of(key)));
         let changed = match head {
+            // The keys of a standby have the revisions of its source, which may be below its own.
+            _ if state.root.role.is_following() => grant.map_or(state.root.revision, |grant| grant.revision),
             Some(head) => head.last_write(),
             None if active(Mutant::WatchMissesDeletion) => 0,
             None => {

@@ -2,12 +2,9 @@
 
 use std::collections::VecDeque;
 use std::io;
-use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
-use tokio::signal::unix::{SignalKind, signal};
 use torc_txn::slots::slot_of;
 
 use super::connection::command;
@@ -17,7 +14,8 @@ use super::servers::{Servers, slots_move};
 use super::source::{KeyState, Replica, failure};
 use super::translation::{Effect, is};
 use super::{aof, libraries};
-use crate::failure::{FAILED, Failure};
+use crate::failure::Failure;
+use crate::session::signals::catch_signals;
 
 /// How long to wait for the next write while all servers are silent.
 const WAIT: Duration = Duration::from_millis(100);
@@ -238,28 +236,4 @@ fn say(state: State, lag_bytes: u64, servers: &Servers, report: &Report) {
         (State::Quiet, 0) => "safe to switch: nobody writes, and all is applied; press Ctrl-C, and use Torc".into(),
         (State::Quiet, count) => format!("nobody writes, but {count} keys or writes were left out, as said above"),
     });
-}
-
-/// After the first Ctrl-C or SIGTERM the flag is set. The second one ends the program.
-fn catch_signals() -> Arc<AtomicBool> {
-    let flag = Arc::new(AtomicBool::new(false));
-    let shared = Arc::clone(&flag);
-    let listen = async move {
-        let mut interrupt = signal(SignalKind::interrupt())?;
-        let mut terminate = signal(SignalKind::terminate())?;
-        loop {
-            tokio::select! { _ = interrupt.recv() => {}, _ = terminate.recv() => {} }
-            if shared.swap(true, Relaxed) {
-                std::process::exit(FAILED.into());
-            }
-        }
-    };
-    // Without a runtime, a signal ends the program as usual.
-    std::thread::spawn(|| -> io::Result<()> {
-        tokio::runtime::Builder::new_current_thread()
-            .enable_io()
-            .build()?
-            .block_on(listen)
-    });
-    flag
 }

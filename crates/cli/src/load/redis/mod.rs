@@ -55,17 +55,20 @@ const INCOMPLETE: &str = "the copy is incomplete; begin again with --replace";
 pub(crate) struct RedisArgs {
     /// Copy a running server, or all primaries of its cluster: `redis://[USER:PASSWORD@]HOST[:PORT]`, or `rediss://`
     /// for TLS. REDISCLI_AUTH may hold the password. `etcd://` and `etcds://` name an etcd, and ETCDCTL_PASSWORD may
-    /// hold its password
+    /// hold its password. `torc://HOST:PORT,.../BUCKET` names a consistent bucket of Torc
     #[arg(long, value_name = "URL")]
     pub from: Option<String>,
+    /// The profile of the Torc cluster of --from
+    #[arg(long, value_name = "FILE", value_parser = torc_host::config::home::parser(), requires = "from")]
+    pub from_profile: Option<std::path::PathBuf>,
     /// Copy only the server of --from, and not the other primaries of its cluster
     #[arg(long, requires = "from")]
-    one_shard: bool,
+    pub one_shard: bool,
     #[command(flatten)]
     pub tls: TlsArgs,
     /// After the copy, apply the server's writes until Ctrl-C
     #[arg(long, requires = "from", conflicts_with = "check")]
-    follow: bool,
+    pub follow: bool,
     /// First delete the keys of the databases that data from Redis goes into; for one shard of a cluster, only those of
     /// its slots
     #[arg(long)]

@@ -247,11 +247,16 @@ impl Groups {
         self.growth.led.retain(|id, _| ids.binary_search(id).is_ok());
         self.find_causes_of_load(&ids, site);
         for id in ids {
-            self.growth.led.entry(id).or_insert(Led {
+            let must_stay_whole = self.led_database(id).is_some_and(Database::must_stay_whole);
+            let led = self.growth.led.entry(id).or_insert(Led {
                 since: now,
                 measured: None,
                 overgrown: None,
             });
+            // A copy has yet to see its clients' work.
+            if must_stay_whole {
+                led.since = now;
+            }
             self.grow(id, site);
         }
     }
@@ -303,7 +308,7 @@ impl Groups {
         if bucket.api != Api::Keys || bucket.splitting == Splitting::Never || bucket.is_hidden {
             return None;
         }
-        let database = self.led_database(id)?;
+        let database = self.led_database(id).filter(|database| !database.must_stay_whole())?;
         let estimate = || (!bucket.has_slots()).then(|| Some(site.census.sums().get(&bucket.id)?.0.bytes))?;
         let bytes = database.group_bytes().or_else(estimate)?;
         let strain = self.strain_of(id, bucket, bytes, site)?;

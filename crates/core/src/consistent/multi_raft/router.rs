@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use torc_txn::feed::{self, FEED_LANGUAGE};
+use torc_txn::follow::FOLLOW_LANGUAGE;
 use torc_txn::groups::{Map, Needs, Redirect, Route, Run};
 use torc_txn::{Job, LanguageId};
 
@@ -14,11 +15,11 @@ use crate::base::id::{BucketId, GroupId, RequestId};
 use crate::base::limits::CALLS_MAX;
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, Flaw};
 use crate::consistent::calls::{self, Request};
 use crate::consistent::multi_raft::Groups;
 use crate::consistent::placement::has_majority;
-use crate::model::bucket::{Api, Bucket, Mode, TABLES_BUCKET_ID};
+use crate::model::bucket::{Api, Bucket, Mode, Standing, TABLES_BUCKET_ID};
 use crate::model::command::{Call, LeaderWait};
 use crate::model::outcome::Cause;
 use crate::site::Site;
@@ -119,6 +120,15 @@ impl Router {
     }
 }
 
+/// The converted bucket that takes a client's request for a retired one. The request has had no effect so far: a call
+/// that was sent stays with its group until that answers or redirects it.
+#[inline]
+fn successor_for(request: &Request, site: &Site) -> Option<BucketId> {
+    let retired = (site.catalog.bucket(request.bucket)).filter(|bucket| bucket.standing == Standing::Retired)?;
+    let is_moved = request.job.language().is_of_clients() && !active(Mutant::CallStaysWithRetired);
+    is_moved.then_some(site.catalog.named(&retired.name)?.id)
+}
+
 impl Groups {
     pub fn call(&mut self, origin: Origin, call: Call, deadline: Time, site: &mut Site) {
         let now = site.now.time;
@@ -172,6 +182,10 @@ impl Groups {
     }
 
     fn route(&mut self, mut request: Request, deadline: Time, site: &mut Site) {
+        if let Some(successor) = successor_for(&request, site) {
+            request.bucket = successor;
+            request.needs = Needs::default();
+        }
         if let Some(cause) = self.refusal_of(&request, deadline, site) {
             return calls::refuse(request.origin, cause, site);
         }
@@ -230,6 +244,9 @@ impl Groups {
         let name = &bucket.name;
         if language == FEED_LANGUAGE {
             return None;
+        }
+        if language == FOLLOW_LANGUAGE {
+            return (!bucket.has_consistent_keys()).then(|| Cause::WrongMode(Flaw::NoCopy.to_string()));
         }
         if language == bucket.language() {
             let lacks = || Cause::Unavailable(format!("this node can't run the commands of bucket '{name}'"));

@@ -18,7 +18,7 @@ impl BucketsView {
     /// All visible buckets. DynamoDB's tables are left for the caller to add, since the catalog does not list them.
     #[must_use]
     pub fn of(catalog: &Catalog, ring: &Ring) -> Self {
-        let shown = catalog.iter().filter(|bucket| !bucket.is_hidden);
+        let shown = catalog.iter().filter(|bucket| bucket.has_its_name());
         let shown = shown.filter(|bucket| !ring.cluster().is_upgrade_marker(bucket));
         let mut buckets = Vec::from_iter(shown.map(|bucket| BucketView::of(bucket, ring)));
         let tables_bucket = buckets.extract_if(.., |bucket| bucket.name == TABLES_BUCKET).next();

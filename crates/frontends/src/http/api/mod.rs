@@ -41,5 +41,5 @@ pub use security::{
 pub use status::{
     ActorView, AntiEntropyView, BacklogView, BlockReason, BlockView, CacheView, CircuitState, ClockView,
     DataCentreView, HintsForView, HintsView, HotKey, PeerQueue, QueuesView, ScalingState, ScalingView, ScrubView,
-    StatusView, StoreView, TombstoneGcView, TransferKind, TransferView, WaitReason, WaitView, WorkView,
+    StandbyView, StatusView, StoreView, TombstoneGcView, TransferKind, TransferView, WaitReason, WaitView, WorkView,
 };

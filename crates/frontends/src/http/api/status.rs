@@ -17,10 +17,13 @@ pub struct StatusView {
     /// Partitions known to differ from another replica's, one for each such replica and each group of buckets that
     /// share trees.
     pub dirty_ranges: u64,
-    /// The continuous background comparison with other replicas.
     /// The other data centres.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub data_centres: Vec<DataCentreView>,
+    /// The buckets that follow another one, and whose first group this node leads.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub standbys: Vec<StandbyView>,
+    /// The continuous background comparison with other replicas.
     pub anti_entropy: AntiEntropyView,
     /// The verification of everything on disk.
     pub scrub: ScrubView,
@@ -59,6 +62,16 @@ pub struct DataCentreView {
     pub dc: String,
     /// The age of this node's oldest write that the data centre may lack; 0 if it has all.
     pub behind_ms: u64,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(inline)]
+pub struct StandbyView {
+    pub bucket: String,
+    /// It has all that its source had acknowledged so long ago; null until its first copy is complete.
+    pub behind_ms: Option<u64>,
+    /// How long ago its follower last wrote to it.
+    pub silent_ms: u64,
 }
 
 /// One kind of background work.

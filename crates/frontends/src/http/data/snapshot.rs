@@ -7,7 +7,7 @@ use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use http::StatusCode;
 use serde_json::json;
 use torc_core::access::TABLE_PREFIX;
-use torc_core::model::bucket::{Api, Bucket, Mode, TABLES_BUCKET_ID};
+use torc_core::model::bucket::Bucket;
 use torc_core::model::outcome::{Certainty, Failure, Outcome};
 use torc_core::model::seal::Seal;
 use torc_dynamodb::SelectedTables;
@@ -118,7 +118,7 @@ pub(crate) fn raised(outcome: Outcome) -> Result<HttpReply, Problem> {
 }
 
 fn check_has_keys(bucket: &Bucket) -> Result<(), Problem> {
-    if bucket.mode == Mode::Consistent && bucket.api != Api::Etcd && bucket.id != TABLES_BUCKET_ID {
+    if bucket.has_consistent_keys() {
         return Ok(());
     }
     let text = format!(

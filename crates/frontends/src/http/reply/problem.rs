@@ -217,7 +217,7 @@ impl Problem {
 
     /// 404 for a bucket.
     #[must_use]
-    pub(crate) fn no_such_bucket(name: &str) -> Self {
+    pub fn no_such_bucket(name: &str) -> Self {
         let name: String = name.chars().take(64).collect();
         if is_of_table(&name) {
             let text = format!(

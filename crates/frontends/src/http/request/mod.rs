@@ -12,7 +12,7 @@ use bytes::Bytes;
 use http::HeaderMap;
 use torc_core::access::Rights;
 use torc_core::base::time::Wall;
-use torc_core::model::bucket::{Bucket, Catalog};
+use torc_core::model::bucket::{Bucket, Catalog, Standing};
 use torc_core::model::command::Target;
 use torc_core::model::seal::{Seal, Seals};
 
@@ -28,6 +28,8 @@ pub(crate) struct Request<'a> {
     pub(crate) now: Wall,
     pub(crate) rights: &'a Rights,
     pub(crate) is_head: bool,
+    /// Which buckets without a name the request may reach by their labels.
+    pub(crate) reaches: &'static [Standing],
 }
 
 /// The bucket of a percent-encoded name.
@@ -44,7 +46,12 @@ pub(crate) fn bucket_of(name: &str, catalog: &Catalog) -> Result<Arc<Bucket>, Pr
 impl Request<'_> {
     /// The bucket of a percent-encoded name.
     pub(crate) fn bucket(&self, name: &str) -> Result<Arc<Bucket>, Problem> {
-        bucket_of(name, self.catalog)
+        bucket_of(name, self.catalog).or_else(|problem| {
+            let labelled = self.catalog.labelled(name).cloned();
+            labelled
+                .filter(|bucket| self.reaches.contains(&bucket.standing))
+                .ok_or(problem)
+        })
     }
 
     /// The seal (a keyed checksum) that binds a causal context to this record, so that it is refused for any other.

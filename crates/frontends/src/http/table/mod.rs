@@ -66,6 +66,8 @@ pub(crate) enum Endpoint {
     ReadSnapshot,
     /// Raises a consistent bucket's revision.
     RaiseRevision,
+    /// A step of a command that follows, switches or converts a bucket.
+    Follow,
     /// What a context token says.
     InspectContext,
     /// All buckets.
@@ -201,6 +203,7 @@ impl Endpoint {
             Self::ImportRecords => "importRecords",
             Self::ReadSnapshot => "readSnapshot",
             Self::RaiseRevision => "raiseRevision",
+            Self::Follow => "follow",
             Self::InspectContext => "inspectContext",
             Self::ListBuckets => "listBuckets",
             Self::ShowBucket => "showBucket",

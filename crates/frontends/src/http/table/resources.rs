@@ -226,6 +226,7 @@ pub(crate) static RESOURCES: &[Resource] = &[
     super::etcd::LOAD,
     super::snapshots::SNAPSHOT,
     super::snapshots::REVISION,
+    super::snapshots::FOLLOW,
     Resource {
         prefix: "/v1/inspect/",
         tail: Tail::BucketAndKey,

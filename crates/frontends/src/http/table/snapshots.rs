@@ -1,4 +1,4 @@
-//! The route table's rows by which exports and imports move a consistent bucket: its snapshot, and its revision.
+//! The route table's rows by which commands move a consistent bucket: its snapshot, its revision, and following.
 
 use http::Method;
 
@@ -55,5 +55,36 @@ pub(super) const REVISION: Resource = Resource {
             content: Content::Nothing,
         }],
         errors: ERRORS,
+    }],
+};
+
+pub(super) const FOLLOW: Resource = Resource {
+    prefix: "/v1/follow/",
+    tail: Tail::Bucket,
+    operations: &[Operation {
+        method: Method::POST,
+        endpoint: Endpoint::Follow,
+        summary: "A step of `torc load --from`, `torc bucket switch` or `torc bucket convert`, in their own encoding.",
+        parameters: &[],
+        headers: &[],
+        body: Content::Raw,
+        answers: &[Answer {
+            status: 200,
+            about: "The step's result.",
+            headers: &[],
+            content: Content::Raw,
+        }],
+        errors: &[
+            Code::BadRequest,
+            Code::NoSuchBucket,
+            Code::WrongMode,
+            Code::ChangeRefused,
+            Code::BodyTooLarge,
+            Code::Busy,
+            Code::NotEnoughReplicas,
+            Code::Unavailable,
+            Code::Deadline,
+            Code::DiskFull,
+        ],
     }],
 };

@@ -119,6 +119,7 @@ fn the_shells_documents_are_as_documented() {
         anti_entropy: AntiEntropyView::default(),
         dirty_ranges: 0,
         data_centres: Vec::new(),
+        standbys: Vec::new(),
         transfers: vec![TransferView {
             kind: TransferKind::Rebuild,
             bucket: "default".into(),

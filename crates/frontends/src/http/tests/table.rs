@@ -116,6 +116,7 @@ fn body_of(operation: &Operation) -> Vec<u8> {
         Endpoint::PlanRestore | Endpoint::Restore => br#"{"backup":"latest","all":true}"#.to_vec(),
         Endpoint::ImportRecords => br#"{"items":[]}"#.to_vec(),
         Endpoint::ReadSnapshot => Vec::new(),
+        Endpoint::Follow => torc_txn::follow::Step::Find.encode().into(),
         Endpoint::Redis => br#"{"commands":[["PING"]]}"#.to_vec(),
         Endpoint::CreateUser => b"{\"name\":\"shop\"}".to_vec(),
         _ => b"{\"operations\":[]}".to_vec(),
@@ -182,7 +183,7 @@ fn every_row_is_routed_to_what_it_says() {
     let distinct: BTreeSet<&str> = endpoints.iter().copied().collect();
     assert_eq!(
         (distinct.len(), endpoints.len()),
-        (80, 80),
+        (81, 81),
         "each endpoint stands in the table once"
     );
 }

@@ -159,7 +159,7 @@ pub(crate) fn exec(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
         ));
     }
     let bucket = call.consistent_bucket();
-    watches.follow(call.session.selected(), bucket);
+    watches.follow(call.session.selected(), bucket, call.host.catalog());
     if watches.are_outside(bucket) {
         return Err(Refused::of(
             "EXECABORT Transaction discarded because it watches keys of another bucket.",
@@ -229,7 +229,7 @@ pub(crate) fn watch(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     };
     let database = call.session.selected();
     let watches = &mut call.session.watches;
-    watches.follow(database, Some(bucket));
+    watches.follow(database, Some(bucket), call.host.catalog());
     if watches.are_outside(Some(bucket)) || !watches.has_room_for(call.args) {
         watches.fail();
         return Err(Refused::of(format!(

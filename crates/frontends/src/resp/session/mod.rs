@@ -12,7 +12,7 @@ use std::sync::Arc;
 use torc_core::access::Need;
 use torc_core::base::id::BucketId;
 use torc_core::base::limits::TIMEOUT_MS_REDIS;
-use torc_core::model::bucket::{Api, Bucket, Catalog, Mode, PipelineOrder, TABLES_BUCKET_ID};
+use torc_core::model::bucket::{Bucket, Catalog, Mode, PipelineOrder};
 use torc_core::model::command::Options;
 
 use crate::resp::access;
@@ -240,8 +240,7 @@ impl Session {
             Err(refused) => return refused,
         };
         let is_consistent = |bucket: &&Arc<Bucket>| {
-            let has_keys = bucket.id != TABLES_BUCKET_ID && bucket.api == Api::Keys;
-            bucket.mode == Mode::Consistent && has_keys && rights.may_see(&bucket.name)
+            bucket.has_consistent_keys() && bucket.has_its_name() && rights.may_see(&bucket.name)
         };
         let mut databases = catalog.databases().iter();
         let numbered = databases.find_map(|(number, name)| Some((number, catalog.named(name).filter(is_consistent)?)));
@@ -251,7 +250,8 @@ impl Session {
             (None, None) => "Make a consistent one with `torc bucket create NAME --mode consistent`".to_owned(),
         };
         Refused::of(format!(
-            "WRONGMODE '{what}' needs agreement; bucket '{own}' is available. {advice}"
+            "WRONGMODE '{what}' needs agreement; bucket '{own}' is available. {advice}. Or convert this one: `torc \
+             bucket convert {own} --mode consistent`"
         ))
     }
 

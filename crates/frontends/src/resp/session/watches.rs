@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use torc_core::base::id::BucketId;
+use torc_core::model::bucket::Catalog;
 
 use crate::resp::wire::args::Args;
 
@@ -46,10 +47,12 @@ impl Watches {
         self.bucket.is_some() && self.bucket != bucket
     }
 
-    /// Notes which consistent bucket a database has now. If the watched keys are of its former one, they count as
-    /// changed, as after Redis's SWAPDB.
-    pub(crate) fn follow(&mut self, database: Option<u64>, bucket: Option<BucketId>) {
-        if database.is_some() && database == self.database && self.are_outside(bucket) {
+    /// Notes which consistent bucket a database has now. If the watched keys are of its former one, or of a bucket that
+    /// was replaced, they count as changed, as after Redis's SWAPDB.
+    pub(crate) fn follow(&mut self, database: Option<u64>, bucket: Option<BucketId>, catalog: &Catalog) {
+        let is_gone = |id| catalog.bucket(id).is_none_or(|watched| !watched.has_its_name());
+        let is_remapped = database.is_some() && database == self.database;
+        if self.are_outside(bucket) && (is_remapped || self.bucket.is_some_and(is_gone)) {
             *self = Self::default();
             self.fail();
         }

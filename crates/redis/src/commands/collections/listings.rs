@@ -16,6 +16,9 @@ use crate::protocol::error::{Error, Result};
 use crate::protocol::number;
 use crate::protocol::reply::Reply;
 
+/// It is above the hash of any member, and above any cursor of an available bucket.
+const CURSOR_TAG: u64 = 1 << 48;
+
 #[rustfmt::skip]
 pub(crate) const SPECS: &[Spec] = &[
     spec!("hgetall", 2, READ, ONE, "hash", hgetall, "Lists the fields with their values"),
@@ -94,7 +97,9 @@ fn shuffled(tx: &Tx, length: u64) -> impl Iterator<Item = u64> {
 }
 
 async fn scan(tx: &Tx, words: &[Bytes], kind: Kind) -> Result<Reply> {
-    let cursor = scan_cursor(&words[2])?;
+    // A bucket that has replaced an available one orders members anew, so its cursors have a tag, as those of `SCAN`.
+    let tag = if tx.context().cursor_tag == 0 { 0 } else { CURSOR_TAG };
+    let cursor = scan_cursor(&words[2])?.saturating_sub(tag);
     let mut collection = Collection::open(tx, &words[1], kind).await?;
     // As in Redis, the options are not looked at if the key is missing.
     let options = if collection.exists() {
@@ -130,6 +135,7 @@ async fn scan(tx: &Tx, words: &[Bytes], kind: Kind) -> Result<Reply> {
             items.push(Reply::bulk(number::double_text(score_of(entry.score))));
         }
     }
+    let next = if next == 0 { 0 } else { tag + next };
     Ok(Reply::Array(vec![Reply::bulk(next.to_string()), Reply::Array(items)]))
 }
 

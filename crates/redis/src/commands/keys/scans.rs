@@ -141,12 +141,16 @@ impl Listing<'_> {
 
 /// The slot in which a SCAN with this cursor continues; `None` if the cursor is invalid.
 pub(crate) fn slot_of_cursor(word: &[u8]) -> Option<u16> {
-    let cursor = number::cursor(word).filter(|cursor| *cursor < PLACES)?;
-    Some((cursor / PLACES_OF_SLOT) as u16)
+    Some((number::cursor(word)? % PLACES / PLACES_OF_SLOT) as u16)
 }
 
 async fn scan(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
-    let cursor = scan_cursor(&words[1])?;
+    // A bucket that has replaced another one orders its keys anew. Its cursors have a tag, and any other starts again.
+    let tag = u64::from(tx.context().cursor_tag) * PLACES;
+    let cursor = match scan_cursor(&words[1])? {
+        cursor if tag == 0 || (tag..tag + PLACES).contains(&cursor) => cursor - tag,
+        _ => 0,
+    };
     let options = ScanOptions::parse(words, Scanned::Keys)?;
     let mut listing = Listing {
         pattern: options.pattern_at.map(|at| &words[at][..]),
@@ -158,7 +162,7 @@ async fn scan(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
         .advance(tx, cursor, options.count.min(PAGE_RECORDS_MAX.into()) as u32)
         .await?;
     Ok(Reply::Array(vec![
-        Reply::bulk(next.to_string()),
+        Reply::bulk(if next == 0 { 0 } else { tag + next }.to_string()),
         Reply::Array(listing.found),
     ]))
 }

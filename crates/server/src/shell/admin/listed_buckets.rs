@@ -17,7 +17,7 @@ use torc_core::orders::{PROPOSE_EVERY_MS, RepeatedProposal};
 use torc_host::files::durable::replace_file;
 
 use crate::shell::admin::decisions::{drive_by_ring, need_majority};
-use crate::shell::admin::orders::revision_stamp;
+use crate::shell::admin::proposing::revision_stamp;
 use crate::shell::state::Shell;
 
 const FILE: &str = "buckets";
@@ -176,7 +176,12 @@ async fn save(shell: &Shell, cluster: u64, remembered: Remembered) -> Option<Rem
 
 /// True if the bucket should be created. Otherwise logs why not, unless it already exists in one of `forms`.
 fn is_to_create(bucket: &str, forms: &[Bucket], history: &BucketHistory, cluster: &Cluster) -> bool {
-    let exists = |form: &Bucket| &*form.name == bucket && cluster.buckets().any(|(other, _)| is_as_listed(other, form));
+    let exists = |form: &Bucket| {
+        &*form.name == bucket
+            && cluster
+                .bucket_named(bucket)
+                .is_some_and(|other| is_as_listed(other, form))
+    };
     match history.use_of(bucket, cluster) {
         NameUse::Never => return true,
         NameUse::Current if forms.iter().any(exists) => {}
@@ -211,6 +216,7 @@ fn is_as_listed(bucket: &Bucket, listed: &Bucket) -> bool {
         splitting: bucket.splitting,
         pipeline_order: bucket.pipeline_order,
         fence: bucket.fence,
+        standing: bucket.standing,
         ..listed.clone()
     };
     *bucket == completed

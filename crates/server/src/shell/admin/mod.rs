@@ -4,9 +4,11 @@
 mod accounts;
 mod closing;
 pub mod decisions;
+mod following;
 mod listed_buckets;
 mod orders;
 mod planner;
+mod proposing;
 pub mod replica_status;
 mod rescue;
 pub mod securing;

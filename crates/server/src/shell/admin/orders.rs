@@ -1,26 +1,19 @@
 //! Operators' orders to change members, buckets or databases. Each becomes a command against this node's view of the
 //! cluster, and is proposed to the cluster group, the Raft group that decides such changes.
 
-use std::sync::Arc;
-
 use http::StatusCode;
-use tokio::sync::Semaphore;
 use torc_core::base::id::BucketId;
 use torc_core::cluster::ring::Wanted;
 use torc_core::cluster::{Answer, ChangeRequest, Cluster, Command, LivenessView, Objection, Refusal};
-use torc_core::model::bucket::{Bucket, TABLES_BUCKET_ID};
+use torc_core::model::bucket::TABLES_BUCKET_ID;
 use torc_core::orders::{ChangeOrder, DoubtWait};
 use torc_frontends::http::api::BucketMode;
-use torc_frontends::http::{BucketChange, BucketView, Code, HttpReply, Order, PlanView, Problem};
+use torc_frontends::http::{BucketChange, BucketView, HttpReply, Order, PlanView, Problem};
 
-use crate::shell::admin::decisions::{DECISION_TIME_MAX, drive, drive_change, undecided};
-use crate::shell::admin::{closing, rescue, upgrade};
+use crate::shell::admin::decisions::{drive, undecided};
+use crate::shell::admin::proposing::{change, compute_off_thread, revision_stamp, run_change};
+use crate::shell::admin::{closing, following, rescue, upgrade};
 use crate::shell::state::Shell;
-
-/// Plans are made one at a time, however many clients ask: a large one takes a processor for seconds.
-static PLANNER: Semaphore = Semaphore::const_new(1);
-/// Changes are proposed one at a time: each would make the others stale.
-static PROPOSER: Semaphore = Semaphore::const_new(1);
 
 /// Carries out an order and returns its HTTP reply. The `Plan` orders only show what would happen.
 pub async fn carry_out(shell: &Shell, order: Order) -> Result<HttpReply, Problem> {
@@ -29,6 +22,7 @@ pub async fn carry_out(shell: &Shell, order: Order) -> Result<HttpReply, Problem
     let rate = shell.engine.borrow().node().move_bytes_per_second();
     match order {
         Order::PutBucket(bucket) => put_bucket(shell, bucket).await,
+        Order::Follow(name, step) => following::take(shell, name, step).await,
         Order::DropBucket(id) => {
             let make = move |cluster: &Cluster, _: &LivenessView| match cluster.to_create_unused(id) {
                 Some(_) if id != TABLES_BUCKET_ID => Err(Problem::bad_request(
@@ -123,23 +117,13 @@ fn preview(
     Ok((preview.command, plan))
 }
 
-/// Returns a function that gives a new bucket its base revision, from what this node knows of earlier buckets now.
-pub(super) fn revision_stamp(shell: &Shell) -> impl Fn(&mut Bucket, &Cluster) + Clone + Send + use<> {
-    let now = shell.shared.agreed_wall(shell.shared.clock.now());
-    let decisions = &shell.engine.borrow().decisions;
-    let names = decisions.bucket_history.clone();
-    let clock = decisions.revision_clock;
-    move |bucket, cluster| {
-        let mut names = names.clone();
-        names.on_cluster(cluster);
-        clock.stamp(bucket, &names, cluster, now);
-    }
-}
-
 async fn put_bucket(shell: &Shell, bucket: Box<BucketChange>) -> Result<HttpReply, Problem> {
     let name = bucket.name.clone();
-    let stamp = revision_stamp(shell);
     let read_only = bucket.read_only();
+    if read_only == Some(false) {
+        following::confirm_conversion(shell, &name).await?;
+    }
+    let stamp = revision_stamp(shell);
     let now = shell.shared.agreed_wall(shell.shared.clock.now());
     let make = move |cluster: &Cluster, _: &LivenessView| {
         let mut command = bucket.command(cluster)?;
@@ -199,51 +183,4 @@ fn unpinned_by(command: &Command, cluster: &Cluster) -> Option<BucketId> {
         (Wanted::ByDc(_), Wanted::Copies(_))
     )
     .then_some(bucket.id)
-}
-
-/// Runs a computation on the current cluster state, off the node's thread.
-async fn compute_off_thread<T: Send + 'static>(
-    shell: &Shell,
-    work: impl FnOnce(&Cluster, &LivenessView) -> Result<T, Problem> + Send + 'static,
-) -> Result<T, Problem> {
-    let turn = PLANNER.acquire().await;
-    let cluster = Arc::clone(shell.shared.ring().cluster());
-    let liveness = shell.engine.borrow().node().liveness_view();
-    let result = tokio::task::spawn_blocking(move || {
-        let _turn = turn;
-        work(&cluster, &liveness)
-    });
-    let failed = |error| Problem::new(Code::Unavailable, format!("no plan could be made: {error}"));
-    result.await.map_err(failed)?
-}
-
-/// Has the group decide the command that `make` builds. If another decision comes first, the command is built again.
-pub(super) async fn change<T: Send + 'static>(
-    shell: &Shell,
-    make: impl Fn(&Cluster, &LivenessView) -> Result<(Command, T), Problem> + Clone + Send + 'static,
-) -> Result<(Answer, T), Problem> {
-    run_change(shell, ChangeOrder::retried(), make).await
-}
-
-/// Drives a change, and builds its command off the node's thread whenever it asks for one.
-async fn run_change<T: Send + 'static>(
-    shell: &Shell,
-    mut order: ChangeOrder,
-    make: impl Fn(&Cluster, &LivenessView) -> Result<(Command, T), Problem> + Clone + Send + 'static,
-) -> Result<(Answer, T), Problem> {
-    drive_change(shell, &mut order).await?;
-    let Ok(_turn) = tokio::time::timeout(DECISION_TIME_MAX, PROPOSER.acquire()).await else {
-        return Err(Problem::new(
-            Code::Unavailable,
-            "other changes wait for the cluster group; ask again later",
-        ));
-    };
-    loop {
-        let began = shell.shared.clock.time();
-        let (command, made) = compute_off_thread(shell, make.clone()).await?;
-        order.on_built(command, began);
-        if let Some(answer) = drive_change(shell, &mut order).await? {
-            return Ok((answer, made));
-        }
-    }
 }

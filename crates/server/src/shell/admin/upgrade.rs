@@ -10,7 +10,7 @@ use torc_frontends::http::api::UpgradeView;
 use torc_frontends::http::{HttpReply, Order, Problem};
 
 use crate::shell::admin::decisions::{DECISION_TIME_MAX, undecided, until};
-use crate::shell::admin::orders::change;
+use crate::shell::admin::proposing::change;
 use crate::shell::state::Shell;
 
 /// How long `finalize` waits for one more member to record its release, before it names those that have not.

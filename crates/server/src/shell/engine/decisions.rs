@@ -60,7 +60,7 @@ pub fn log(entry: u64, command: &Command, ring: &Ring) {
             tracing::info!(entry, member = %member.name, address = %member.address, "a member has changed");
         }
         Command::Remove(node) => tracing::info!(entry, member = name(node), "a member is removed"),
-        Command::Create { bucket, .. } => tracing::info!(entry, bucket = %bucket.name, "a bucket is created"),
+        Command::Create { bucket, .. } => tracing::info!(entry, bucket = %bucket.label(), "a bucket is created"),
         Command::Adjust { bucket, wanted, .. } => tracing::info!(
             entry,
             bucket = %bucket.name,
@@ -88,13 +88,13 @@ pub fn log(entry: u64, command: &Command, ring: &Ring) {
                 .cluster()
                 .bucket_of(*group)
                 .and_then(|bucket| ring.catalog().bucket(bucket));
-            let bucket = bucket.map(|bucket| &*bucket.name);
+            let bucket = bucket.map(|bucket| bucket.label());
             tracing::info!(entry, bucket, at_slot = first, "a group has grown, and is to be split");
         }
         Command::SplitDone(group) => {
             let group = ring.cluster().slot_group(*group);
             let bucket = group.and_then(|group| ring.catalog().bucket(group.bucket));
-            let bucket = bucket.map(|bucket| &*bucket.name);
+            let bucket = bucket.map(|bucket| bucket.label());
             let slots = group.map(|group| group.slots.to_string());
             tracing::info!(entry, bucket, slots, "a new group has taken over its slots");
         }
@@ -109,7 +109,7 @@ pub fn log(entry: u64, command: &Command, ring: &Ring) {
                 .cluster()
                 .bucket_of(*group)
                 .and_then(|bucket| ring.catalog().bucket(bucket));
-            let bucket = bucket.map(|bucket| &*bucket.name);
+            let bucket = bucket.map(|bucket| bucket.label());
             let voters = Vec::from_iter(voters.iter().map(|member_id| name(&member_id.node)));
             let voters = voters.join(", ");
             match after {
@@ -122,8 +122,12 @@ pub fn log(entry: u64, command: &Command, ring: &Ring) {
                 ),
             }
         }
-        Command::Drop(id) => {
-            let bucket = ring.catalog().bucket(*id).map(|bucket| &*bucket.name);
+        Command::Publish { copy, .. } => {
+            let bucket = ring.catalog().bucket(*copy).map(|bucket| bucket.label());
+            tracing::info!(entry, bucket, "a copy has got its name");
+        }
+        Command::Drop(id) | Command::Discard(id) => {
+            let bucket = ring.catalog().bucket(*id).map(|bucket| bucket.label());
             tracing::info!(entry, bucket, "a bucket is dropped");
         }
         Command::ChangeRequest {

@@ -22,6 +22,7 @@ pub mod readiness;
 pub mod restarts;
 mod settings;
 mod splits;
+pub mod standbys;
 mod time_service;
 
 use std::collections::BTreeSet;
@@ -68,6 +69,7 @@ impl Report {
 pub fn start(shell: &Rc<Shell>) {
     tokio::task::spawn_local(publishing::keep_reporting(Rc::clone(shell)));
     tokio::task::spawn_local(etcd_loads::watch(Rc::clone(shell)));
+    tokio::task::spawn_local(standbys::watch(Rc::clone(shell)));
     tokio::task::spawn_local(losses::keep_saving(Rc::clone(shell)));
     tokio::task::spawn_local(next_start::watch(Rc::clone(shell)));
     tokio::task::spawn_local(time_service::watch(Rc::clone(shell)));
@@ -84,6 +86,7 @@ pub fn report(shell: &Shell, rights: &Rights) -> Report {
     report.extend(next_start::finding(shell));
     backups::check(shell, &mut report);
     buckets::check(shell, &mut report);
+    standbys::check(shell, &mut report);
     data_centres::check(shell, &mut report);
     quotas::check(shell, &mut report);
     check_ports(shell, &mut report);

@@ -49,7 +49,7 @@ pub(super) fn check(shell: &Shell, report: &mut Report) {
     let refusing = catalog
         .iter()
         .filter(|it| it.mode == Mode::Consistent && it.size.eviction == Eviction::Never);
-    for bucket in refusing.filter(|bucket| bucket.size.bytes_max > 0) {
+    for bucket in refusing.filter(|bucket| bucket.size.bytes_max > 0 && bucket.has_its_name()) {
         if let Some(bytes) = node
             .bytes_by_fullest_group(bucket.id)
             .filter(|it| is_near(*it, bucket.size.bytes_max))

@@ -26,7 +26,7 @@ use torc_core::access::{Identity, Rights};
 use torc_core::model::outcome::{Cause, Certainty, Failure};
 use torc_frontends::dynamodb::Refused;
 use torc_frontends::http::watch::Watch;
-use torc_frontends::http::{Code, HttpReply, NodeRequest, Planned, Problem, Route};
+use torc_frontends::http::{Code, HttpReply, NodeRequest, Order, Planned, Problem, Route};
 use torc_frontends::requests::{Operation, Verdict};
 use torc_frontends::resp::Ticket;
 use torc_frontends::{gzip, http as frontend};
@@ -329,6 +329,12 @@ async fn reply(
             match (&request, audited) {
                 (NodeRequest::Security(request), Some(audited)) => audited.action += &request.details(),
                 (NodeRequest::Backup(request), Some(audited)) => audited.action += &request.details(),
+                (NodeRequest::Order(order), Some(audited)) if let Order::Follow(_, step) = &**order => {
+                    match step.audited_as() {
+                        Some(action) => audited.action += &format!(" ({action})"),
+                        None => audited.action.clear(),
+                    }
+                }
                 _ => {}
             }
             shard.document(request, &head.method, rights).await

@@ -107,6 +107,8 @@ pub async fn answer(shell: &Shell, request: NodeRequest, method: &Method, rights
 async fn carry_out(shell: &Shell, order: Order) -> Result<HttpReply, Problem> {
     if let Order::PutBucket(change) = &order {
         revision_clocks::synchronize_for(shell, &change.name).await;
+    } else if let Order::Follow(name, torc_txn::follow::Step::Create(_)) = &order {
+        revision_clocks::synchronize_for(shell, name).await;
     }
     admin::carry_out(shell, order).await
 }

@@ -187,6 +187,7 @@ pub fn status(shell: &Shell, rights: &Rights) -> StatusView {
         hints: hints(shell, &engine),
         dirty_ranges: engine.node().anti_entropy().dirty_ranges as u64,
         data_centres: data_centres(node),
+        standbys: health::standbys::views(shell),
         anti_entropy: anti_entropy(&engine),
         scrub: scrub(&engine),
         tombstone_gc: tombstone_gc(shell, &engine),

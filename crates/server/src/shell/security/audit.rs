@@ -63,6 +63,7 @@ pub struct Audit {
 pub struct AuditedAction<'a> {
     who: &'a Identity,
     address: SocketAddr,
+    /// An empty action gets no line.
     pub action: String,
     /// The HTTP status, once there is one.
     pub status: Option<u16>,
@@ -108,7 +109,9 @@ impl<'a> AuditedAction<'a> {
 impl Drop for AuditedAction<'_> {
     fn drop(&mut self) {
         let outcome = self.status.map_or("unknown".into(), |status| status.to_string());
-        write(self.who, self.address, &self.action, &outcome);
+        if !self.action.is_empty() {
+            write(self.who, self.address, &self.action, &outcome);
+        }
     }
 }
 

@@ -1,7 +1,7 @@
 //! The results of the background health checks. They are kept until somebody asks for the node's findings: the problems
 //! that are shown to operators.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -32,7 +32,17 @@ pub struct Health {
     pub earlier_losses: Losses,
     /// The etcd buckets whose unfinished load stands still.
     pub half_loaded: BTreeSet<BucketId>,
+    /// The buckets that are not open, and whose first group this node leads.
+    pub not_open: BTreeMap<BucketId, NotOpen>,
     pub next_start: NextStartHealth,
+}
+
+/// A standby, a copy, or a retired bucket.
+#[derive(Clone, Debug)]
+pub struct NotOpen {
+    pub status: torc_txn::follow::Status,
+    /// Since when this node has seen a switch under way.
+    pub switching_since: Option<Instant>,
 }
 
 /// What the last check of the node's next start has found.

@@ -29,6 +29,12 @@ pub fn torc(cluster: &Cluster, words: &[&str]) -> Output {
     torc_with(cluster, 0, words, b"")
 }
 
+/// Runs a command line that must succeed, and returns its standard output.
+#[track_caller]
+pub fn run(cluster: &Cluster, line: &str) -> String {
+    done(&torc(cluster, &Vec::from_iter(line.split(' '))))
+}
+
 /// What `torc` prints for a person.
 pub fn on_a_terminal(words: &[&str]) -> String {
     let mut python = Command::new("python3");

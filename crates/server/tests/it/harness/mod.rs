@@ -22,7 +22,7 @@ use std::time::{Duration, Instant};
 pub use browser::Browser;
 pub use checks::Check;
 pub use cluster::{Cluster, Settings};
-pub use command::{done, err, on_a_terminal, torc, torc_with};
+pub use command::{done, err, on_a_terminal, run, torc, torc_with};
 pub use dev::Dev;
 pub use load::Load;
 pub use node::{Node, TORC};

@@ -204,12 +204,14 @@ fn every_kind_of_finding_is_provoked_by_a_test() {
         include_str!("splits.rs"),
         include_str!("store_files.rs"),
         include_str!("../backups/s3_faults.rs"),
+        include_str!("../conversion.rs"),
         include_str!("../damage.rs"),
         include_str!("../damage/at_all_nodes.rs"),
         include_str!("../merging/data.rs"),
         include_str!("../merging/site_trouble.rs"),
         include_str!("../sharing/mod.rs"),
         include_str!("../split_buckets/unasked.rs"),
+        include_str!("../standby.rs"),
         include_str!("../upgrade_hold.rs"),
     ];
     let words = sources.iter().flat_map(|source| source.split("&table::").skip(1));

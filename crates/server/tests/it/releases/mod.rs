@@ -4,6 +4,7 @@
 mod etcd;
 mod etcd_and_counters;
 pub mod fixtures;
+mod following;
 mod format_8;
 mod format_9;
 mod killed;

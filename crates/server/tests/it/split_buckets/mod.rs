@@ -20,7 +20,7 @@ mod watches;
 
 use std::time::Duration;
 
-use crate::harness::{Cluster, Reply, Resp, Settings, done, err, eventually, torc};
+use crate::harness::{Cluster, Reply, Resp, Settings, done, err, eventually, run, torc};
 
 const SOON: Duration = Duration::from_secs(60);
 
@@ -28,11 +28,6 @@ fn start(nodes: u16, groups: usize, more: &str) -> Cluster {
     let cluster = Cluster::of(nodes, &format!("partitions = 32\n{more}"));
     cluster.split_strong(groups);
     cluster
-}
-
-#[track_caller]
-fn run(cluster: &Cluster, line: &str) -> String {
-    done(&torc(cluster, &Vec::from_iter(line.split(' '))))
 }
 
 /// All keys that SCAN finds, sorted, as often as it finds them. `between` is called after each page.

@@ -167,7 +167,7 @@ fn a_bucket_of_the_previous_release_says_that_it_cannot_split() {
     let seen = come(node, &[&table::BUCKET_CANNOT_SPLIT]);
     assert!(seen.cause(0).starts_with("bucket 'strong' has "), "{}", seen.cause(0));
     let refused = torc(&cluster, &["bucket", "set", "strong", "--groups", "2"]);
-    assert!(err(&refused).contains("torc export"), "{refused:?}");
+    assert!(err(&refused).contains("torc bucket convert"), "{refused:?}");
     cluster[0].database(1).insist(&[b"FLUSHDB"]);
     seen.go(node);
 }

@@ -94,7 +94,7 @@ fn warnings(preview: &Preview, cluster: &Cluster, liveness: &LivenessView) -> Ve
     let awaited = preview.awaited;
     let waiting = preview.waiting;
     for (bucket, _) in after.buckets() {
-        let name = &bucket.name;
+        let name = bucket.label();
         let wanted = bucket.n;
         let copies = after.copies_possible(bucket.id);
         if copies < wanted {
@@ -211,7 +211,7 @@ fn lost_majority(bucket: &Bucket, cluster: &Cluster, removed: &[NodeId]) -> Opti
         replicas.iter().find(|replica| removed.contains(replica))?;
         Some(replicas.iter().filter(stays).count()).filter(|left| left * 2 <= replicas.len())
     };
-    let name = &bucket.name;
+    let name = bucket.label();
     match cluster.all_groups_of(bucket.id).into_iter().filter_map(left_of).min()? {
         0 if bucket.groups > 0 => Some(format!(
             "DATA LOSS: a group of bucket '{name}' has no other copy. `torc cluster rescue` starts it empty."

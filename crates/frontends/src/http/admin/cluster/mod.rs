@@ -12,6 +12,7 @@ mod view;
 use torc_core::base::id::{BucketId, NodeId};
 use torc_core::cluster::{ChangeRequest, Cluster};
 use torc_core::model::bucket::Databases;
+use torc_txn::follow::Step;
 
 use crate::http::api::RescueRequest;
 
@@ -27,6 +28,8 @@ pub enum Order {
     PutBucket(Box<BucketChange>),
     /// Drop a bucket.
     DropBucket(BucketId),
+    /// Take a step of a follower for the buckets of this name.
+    Follow(String, Step),
     /// Give Redis databases other buckets.
     SetDatabases(Databases),
     /// Give two Redis databases each other's buckets. Only the Redis port asks for this.

@@ -125,10 +125,10 @@ pub(super) fn obstacle_words(cluster: &Cluster, obstacle: Obstacle) -> Blocked {
                 // Any node could hold this bucket's replicas, so if no node is left, the message does not single it
                 // out.
                 Wanted::Copies(_) if left == 0 => None,
-                Wanted::Copies(_) => Some(bucket.name.to_string()),
+                Wanted::Copies(_) => Some(bucket.label()),
                 Wanted::ByDc(by_dc) => {
                     let dcs = Vec::from_iter(by_dc.keys().map(|dc| &**dc));
-                    Some(format!("{} in {}", bucket.name, dcs.join(" and ")))
+                    Some(format!("{} in {}", bucket.label(), dcs.join(" and ")))
                 }
             };
             let names = Vec::from_iter(cluster.buckets().filter_map(name_if_meant)).join(", ");

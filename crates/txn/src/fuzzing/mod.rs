@@ -1,6 +1,8 @@
 //! The fuzzer's entry point. It checks that no request makes a group's leader panic, or leaves records that its
 //! successor can't read.
 
+mod follower;
+
 use bytes::Bytes;
 
 use crate::database::languages::Languages;
@@ -137,10 +139,20 @@ fn samples(held: LockHandle) -> Vec<Request> {
     all
 }
 
+/// The job with one byte set: `change` ends with its offset and its value. Language and flags stay.
+fn mutated(job: &Job, change: [u8; 3]) -> Job {
+    let mut job = job.as_bytes().to_vec();
+    if let Some(byte) = job.get_mut(3 + usize::from(change[1])) {
+        *byte = change[2];
+    }
+    Job::from_bytes(job.into()).expect("it has a language")
+}
+
 /// Decodes `bytes` as a reply, and runs them as a request. Then each three bytes mutate a sample request: they say
 /// which one, at which offset, and to which value.
 pub fn take_untrusted(bytes: &[u8]) {
     drop((Reply::from_bytes(bytes), Redirect::from_bytes(bytes)));
+    follower::take_untrusted(bytes);
     for slots in [SlotRange::ALL, SlotRange::default()] {
         let mut group = group(slots);
         let mut held = LockHandle::default();
@@ -149,14 +161,7 @@ pub fn take_untrusted(bytes: &[u8]) {
         reply_to(&raw.finish(), &mut group);
         for change in bytes.as_chunks::<3>().0.iter().take(64) {
             let all = samples(held);
-            let mut job = all[usize::from(change[0]) % all.len()].job().as_bytes().to_vec();
-            // Language and flags stay.
-            job.iter_mut()
-                .skip(3)
-                .skip(change[1].into())
-                .take(1)
-                .for_each(|byte| *byte = change[2]);
-            let job = Job::from_bytes(job.into()).expect("it has a language");
+            let job = mutated(&all[usize::from(change[0]) % all.len()].job(), *change);
             if let Some(Reply::Granted(grant)) = reply_to(&job, &mut group) {
                 held.ticket = grant.ticket;
             }
