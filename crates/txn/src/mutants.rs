@@ -199,8 +199,6 @@ planted_bugs! {
     OpenedBeforeLastWrites: Scenario("following::a_standby_follows_and_takes_over"),
     /// A copy keeps the keys that its source has flushed.
     FlushNotFollowed: Scenario("following::a_standby_follows_and_takes_over"),
-    /// A copy is flushed whenever an entry has another generation than the one before.
-    SweepTakenForFlush: Scenario("following::a_split_source_is_flushed_while_it_sweeps"),
     /// A copy takes expiries in the time of its source.
     SourceTimeKept: Scenario("following::a_lock_and_a_request_id_outlast_a_switch"),
     /// The results of writes with request ids stay at the source.

@@ -178,17 +178,23 @@ pub(crate) fn a_switch_dies_at_every_step(seed: u64) {
     let mut sent = Vec::<(String, Step)>::new();
     fixture.follow(names);
     let fates = [Fate::Held, Fate::AnswerLost];
-    for (fails_at, fate, aborts) in (7..20)
-        .flat_map(|at| fates.map(|fate| [true, false].map(|it| (at, fate, it))))
-        .flatten()
-    {
+    let ways = |at: usize| fates.map(|fate| [true, false].map(|aborts| (at, fate, aborts)));
+    for (fails_at, fate, aborts) in (1..).flat_map(ways).flatten() {
         let dies = (seed + fails_at as u64 + u64::from(aborts)).is_multiple_of(2) || fate == Fate::Held;
         let mut record = |name: &str, step: &Step| {
             if call_in(step).is_some_and(|call| call != Call::Status) {
                 sent.push((name.to_owned(), step.clone()));
             }
         };
-        let fail = |fixture: &mut Fixture, number: usize, name: &str, step: &Step| {
+        // The steps before the switch begins are those of any follower.
+        let mut number = 0;
+        let fail = |fixture: &mut Fixture, _: usize, name: &str, step: &Step| {
+            number = match call_in(step) {
+                Some(Call::Begin { .. }) => 1,
+                // A late call may have begun the switch.
+                Some(Call::Retire(_)) => 2,
+                _ => number + usize::from(number > 0),
+            };
             writers.write(fixture);
             if number > fails_at && dies {
                 return Fate::Held;
@@ -214,6 +220,10 @@ pub(crate) fn a_switch_dies_at_every_step(seed: u64) {
             assert!(is_refusal(&fixture.line_in(source, "GET count")));
             names.reverse();
             fixture.follow(names);
+        }
+        if number < fails_at {
+            assert_eq!(open, copy, "an undisturbed switch ends");
+            return;
         }
     }
 }

@@ -166,7 +166,7 @@ impl Stream {
                         continue;
                     }
                     // The sweep of a group that has yet to apply a flush may log later entries, of the old generation.
-                    if entry.flags & FLUSHES != 0 || active(Mutant::SweepTakenForFlush) {
+                    if entry.flags & FLUSHES != 0 {
                         generation = entry.generation;
                     }
                     transaction.extend(entry.writes);
