@@ -122,6 +122,8 @@ def way_back(name):
     flush()
 
 
+# A load refuses the keys that earlier programs have left in other databases.
+same(Plain(URLS[0])("FLUSHALL"), b"OK")
 files()
 with_tls()
 follow()
