@@ -68,7 +68,7 @@ impl Connection {
     pub fn take_messages(&mut self, waker: &Waker) -> bool {
         self.has_more_messages = false;
         let keeps_up = self.listen(waker);
-        if !self.backlog.is_in_transaction() {
+        if !self.backlog.is_in_transaction() && !self.awaits_own_flush() {
             self.write_invalidations();
         }
         if let Some(subscriber) = &self.session.subscriber

@@ -34,12 +34,13 @@ impl Connection {
         let indexes = is_noted.then(|| torc_redis::key_positions(spec.name, spec.keys, &Vec::from_iter(args.words())));
         let indexes = indexes.flatten().unwrap_or_default();
         tracking.record(bucket, indexes.iter().map(|index| args.at(*index)), is_read);
+        tracking.is_flush_queued |= matches!(spec.name, "flushdb" | "flushall");
         if is_read && !indexes.is_empty() {
             self.follow_bucket(host);
         }
+        let own_ticket = self.next_ticket();
         self.route(permit, spec, args, bytes, host);
-        // Tickets number the pending commands. An open batch of commands will take one more.
-        let ticket = self.pending.next_ticket() + u64::from(self.batch.is_some());
+        let ticket = self.next_ticket();
         let Some(tracking) = self.session.tracking.as_mut() else {
             return;
         };
@@ -47,12 +48,26 @@ impl Connection {
             return;
         }
         tracking.on_started(ticket);
+        if std::mem::take(&mut tracking.is_flush_queued) && ticket > own_ticket {
+            tracking.flush_ticket = Some(own_ticket);
+        }
         if spec.name != "client" {
             tracking.caching = None;
         }
         if tracking.options.prefixes.is_some() && matches!(spec.name, "select" | "torc.use" | "auth" | "hello") {
             self.follow_bucket(host);
         }
+    }
+
+    /// Tickets number the pending commands. An open batch of commands will take one more.
+    fn next_ticket(&self) -> u64 {
+        self.pending.next_ticket() + u64::from(self.batch.is_some())
+    }
+
+    /// True if the next reply is that of a flush. As in Redis it precedes the flush's invalidation, which a group of a
+    /// split bucket may report first.
+    pub(super) fn awaits_own_flush(&self) -> bool {
+        (self.session.tracking.as_ref()).is_some_and(|it| it.flush_ticket == Some(self.pending.ticket_of(0)))
     }
 
     /// Makes the node poll the changes of the connection's bucket. Later commands wait for the first poll, so that no

@@ -105,6 +105,18 @@ fn an_invalidation_that_overtakes_the_reply_of_a_read_comes_after_it() {
 }
 
 #[test]
+fn the_invalidation_of_a_flush_follows_its_reply() {
+    let mut caching = Caching::new("");
+    caching.0.script("GET k => _\nMULTI => +OK\nFLUSHDB => +QUEUED");
+    caching.0.give(b"EXEC\r\n");
+    let (ticket, flushed) = caching.0.world.run_one().expect("the flush");
+    caching.write(&[b"SET", b"other", b"1"]);
+    assert_eq!(caching.pushed(), "");
+    caching.0.connection.on_outcome(ticket, flushed, &mut caching.0.world);
+    assert_eq!(caching.pushed(), "*1|+OK|!_|");
+}
+
+#[test]
 fn a_listener_to_prefixes_drops_what_was_cached_while_changes_went_unnoticed() {
     let mut caching = Caching::new(" BCAST");
     caching.0.ask("GET k");

@@ -50,6 +50,10 @@ pub(crate) struct Tracking {
     running: VecDeque<(u64, Named)>,
     /// The keys of the command or transaction that is being dispatched.
     queued: Vec<Named>,
+    /// That command or transaction flushes.
+    pub is_flush_queued: bool,
+    /// The ticket of the connection's last flush.
+    pub flush_ticket: Option<u64>,
     bytes: usize,
 }
 
@@ -76,6 +80,8 @@ impl Tracking {
             catalog: Arc::default(),
             running: VecDeque::new(),
             queued: Vec::new(),
+            is_flush_queued: false,
+            flush_ticket: None,
             bytes: 0,
         }
     }
