@@ -20,6 +20,8 @@ use crate::session::{Session, buckets};
 use crate::terminal::note;
 use crate::top;
 
+const STAYS_READ_ONLY: &str = "the bucket stays read-only until `torc bucket set --read-only no`";
+
 /// `torc bucket convert`.
 #[derive(Debug, Args)]
 pub struct ConvertArgs {
@@ -55,9 +57,7 @@ pub(crate) fn run(args: &ConvertArgs, session: &mut Session) -> Result<(), Failu
         (false, false) => Follower::new(&mut link).convert(),
         (false, true) => Follower::new(&mut link).abort(),
         (true, false) => convert_available(&bucket, &mut link).map_err(Stop::Link),
-        (true, true) => take_back(true, &mut link)
-            .map(|()| Outcome::Aborted)
-            .map_err(Stop::Link),
+        (true, true) => abort_available(&bucket, &mut link).map_err(Stop::Link),
     };
     conclude(outcome, &mut link)?;
     if !args.abort && !session.json {
@@ -114,7 +114,7 @@ fn convert_available(bucket: &BucketView, link: &mut HttpLink) -> Result<Outcome
     let published = copy_available(link).and_then(|publication| link.found(&Step::Publish(publication)));
     if let Err(why) = published {
         return Err(match take_back(bucket.read_only != Some(true), link) {
-            Ok(()) if bucket.read_only == Some(true) => why.with_advice("the bucket stays read-only; --abort opens it"),
+            Ok(()) if bucket.read_only == Some(true) => why.with_advice(STAYS_READ_ONLY),
             Ok(()) => why.with_advice("the bucket is as it was"),
             Err(_) => why.with_advice("the bucket may be read-only now: run the command again, or give --abort"),
         });
@@ -151,7 +151,7 @@ fn copy_available(link: &mut HttpLink) -> Result<Publication, Failure> {
         &mut session,
     )?;
     if link.is_cancelled() {
-        return Err(link.failure(Stop::Cancelled));
+        return Err(Failure::local("interrupted", "ended by a signal"));
     }
     Ok(Publication {
         copy,
@@ -159,6 +159,16 @@ fn copy_available(link: &mut HttpLink) -> Result<Publication, Failure> {
         keeps_replaced: true,
         fence,
     })
+}
+
+/// A read-only bucket without a copy may have been closed on purpose.
+fn abort_available(bucket: &BucketView, link: &mut HttpLink) -> Result<Outcome, Failure> {
+    if link.found(&Step::Find)?.copy.is_some() {
+        take_back(true, link)?;
+    } else if bucket.read_only == Some(true) {
+        return Err(Failure::local("change_refused", "no conversion is unfinished").with_advice(STAYS_READ_ONLY));
+    }
+    Ok(Outcome::Aborted)
 }
 
 /// Once the copy is gone, no late publication can succeed.

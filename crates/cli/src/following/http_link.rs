@@ -93,6 +93,10 @@ impl HttpLink {
             Stop::SameBucket => refused(format!(
                 "bucket '{target}' can't follow itself; name another cluster or bucket"
             )),
+            Stop::Reversed => refused(format!(
+                "the source '{source}' is a standby; run the command against its cluster, and let --from name the \
+                 bucket that it follows"
+            )),
             Stop::SourceHasLoss => unavailable("the source has lost records; see `torc doctor` there"),
             Stop::SourceRetired => refused(format!(
                 "the source '{source}' is retired, by a switch to another copy or by a conversion that has broken off"

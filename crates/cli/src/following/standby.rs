@@ -7,7 +7,7 @@ use serde_json::json;
 use torc_core::base::time::Wall;
 use torc_frontends::http::rfc3339;
 use torc_host::config::home;
-use torc_txn::follow::{Denial, Follower, Link, Outcome, Stop};
+use torc_txn::follow::{Denial, Follower, Link, Outcome, Step, Stop};
 
 use super::http_link::{End, HttpLink};
 use super::source;
@@ -88,8 +88,11 @@ pub(crate) fn switch(args: &SwitchArgs, session: &Session) -> Result<(), Failure
     let outcome = if args.abort {
         Follower::new(&mut link).abort()
     } else {
+        let is_new = link.found(&Step::Find)?.named.is_none();
+        let copy = if is_new { "a new copy named " } else { "" };
         let source = &link.source.bucket;
-        let question = format!("Retire '{source}' at {url}, so that it refuses all requests, and open '{name}' here?");
+        let question =
+            format!("Retire '{source}' at {url}, so that it refuses all requests, and open {copy}'{name}' here?");
         args.consent.ask(&question, session.json)?;
         Follower::new(&mut link).switch()
     };
@@ -112,7 +115,7 @@ pub(super) fn conclude(outcome: Result<Outcome, Stop<Failure>>, link: &mut HttpL
         }
         Outcome::Open => (json!({}), format!("'{name}' takes writes")),
         Outcome::Aborted => {
-            let words = format!("no switch is pending, and '{}' serves", link.source.bucket);
+            let words = format!("'{}' serves, and nothing is left to take back", link.source.bucket);
             (json!({ "aborted": true }), words)
         }
     };

@@ -226,7 +226,7 @@ fn try_route(method: &Method, target: &str, mut request: Request<'_>) -> Result<
     let query = Query::read(query, operation.parameters)?;
     request.reaches = match operation.endpoint {
         Endpoint::ShowBucket | Endpoint::DropBucket => &[Standing::Copy, Standing::Retired],
-        Endpoint::ImportRecord | Endpoint::ImportRecords => &[Standing::Copy],
+        Endpoint::ImportRecord | Endpoint::ImportRecords | Endpoint::RaiseRevision => &[Standing::Copy],
         Endpoint::ExportRecords | Endpoint::ReadSnapshot => &[Standing::Retired],
         _ => &[],
     };

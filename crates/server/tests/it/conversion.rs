@@ -147,6 +147,10 @@ fn an_available_database_becomes_consistent_while_it_is_read() {
     for (bucket, why) in [("redis", "--mode consistent"), ("default", "siblings")] {
         assert!(err(&torc(&cluster, &["bucket", "convert", bucket])).contains(why));
     }
+    cluster.make_bucket("empty", r#"{"conflict":"lww"}"#);
+    run(&cluster, "bucket set empty --read-only yes");
+    assert!(err(&torc(&cluster, &["bucket", "convert", "empty", "--abort"])).contains("stays read-only"));
+    run(&cluster, "bucket convert empty --mode consistent --yes");
     redis.call("SET brief x EX 900");
     let fields = Vec::from_iter((0..600).map(|number| format!("field{number} 1")));
     redis.call(&format!("HSET hash {}", fields.join(" ")));

@@ -147,6 +147,11 @@ fn a_standby_whose_source_is_destroyed_has_a_finding_and_is_opened_by_force() {
     redis.insist(&Vec::from_iter([&b"MSET"[..]].into_iter().chain(pairs)));
     redis.call("SET key 2");
     await_text(&standby, "strong", "key", "2");
+    let reversed = format!("bucket switch strong --from torc://{}", standby[0].http_address());
+    for flag in ["--yes", "--abort"] {
+        let refused = torc(&source, &Vec::from_iter(reversed.split(' ').chain([flag])));
+        assert!(err(&refused).contains("'strong' is a standby"), "{refused:?}");
+    }
     source.kill_all();
     eventually("a minute has passed", WAIT, || {
         standby[0].json("/v1/status")["standbys"][0]["behind_ms"].as_u64() > Some(60_000)

@@ -166,7 +166,8 @@ impl<'a, L: Link> Follower<'a, L> {
         self.reopen_abandoned(source)?;
         match self.status(source)?.role {
             Role::Converting | Role::Retired => Err(Stop::SourceRetired),
-            Role::Open | Role::Standby | Role::Loading => Ok(Outcome::Aborted),
+            Role::Standby | Role::Loading => Err(Stop::Reversed),
+            Role::Open => Ok(Outcome::Aborted),
         }
     }
 
@@ -240,6 +241,9 @@ impl<'a, L: Link> Follower<'a, L> {
             && !is_conversion
         {
             let is_following = self.status(named)?.role.is_following();
+            if !is_following && self.status(source)?.following().is_some_and(|it| it.source == named.id) {
+                return Err(Stop::Reversed);
+            }
             standby = (is_following && !must_be_new && found.copy.is_none()).then_some(named);
             if standby.is_none() {
                 self.give_way(source, named, true)?;

@@ -117,6 +117,8 @@ pub enum Stop<E> {
     Missing(Side),
     /// Source and target are one bucket.
     SameBucket,
+    /// The source is a standby, where the bucket that it follows was to be named.
+    Reversed,
     /// The source has records of which no replica has a good copy.
     SourceHasLoss,
     /// The source was retired for another copy, so it gets no more writes.

@@ -89,7 +89,7 @@ pub(crate) struct Replica {
 impl Address {
     /// No error repeats the text, which may hold a password.
     fn parse(url: &str, usual_password: Option<String>) -> Result<Self, &'static str> {
-        const FORM: &str = "write redis://HOST:PORT, or rediss://USER:PASSWORD@HOST:PORT; for an etcd, etcd://";
+        const FORM: &str = "write redis://HOST:PORT or rediss://USER:PASSWORD@HOST:PORT, or else etcd:// or torc://";
         let (scheme @ ("redis" | "rediss" | "valkey" | "valkeys"), rest) = url.trim().split_once("://").ok_or(FORM)?
         else {
             return Err(FORM);
