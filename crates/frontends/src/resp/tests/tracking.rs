@@ -107,7 +107,8 @@ fn an_invalidation_that_overtakes_the_reply_of_a_read_comes_after_it() {
 #[test]
 fn the_invalidation_of_a_flush_follows_its_reply() {
     let mut caching = Caching::new("");
-    caching.0.script("GET k => _\nMULTI => +OK\nFLUSHDB => +QUEUED");
+    caching.0.ask("SET k 1");
+    caching.0.script("GET k => $1|1\nMULTI => +OK\nFLUSHDB => +QUEUED");
     caching.0.give(b"EXEC\r\n");
     let (ticket, flushed) = caching.0.world.run_one().expect("the flush");
     caching.write(&[b"SET", b"other", b"1"]);
