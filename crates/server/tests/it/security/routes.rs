@@ -48,7 +48,7 @@ const TABLE: [(&str, &str); 9] = [
          setHintsPace setAntiEntropyPace \
          dropLost setScrubPace \
          setReapingPace setTransfersPace showFaults setFaults beginBackup cancelBackup listBackups \
-         verifyBackup planRestore restore checkup",
+         verifyBackup planRestore restore checkup follow",
     ),
     (
         "a",
