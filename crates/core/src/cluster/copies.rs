@@ -84,7 +84,7 @@ impl Cluster {
         }
         let mut copy = match source.mode {
             Mode::Consistent => source.clone(),
-            // It gets its limits with its name. A merged value may exceed them.
+            // The copy gets the source's limits only when it is published, since a merged value may exceed them.
             Mode::Available => Bucket {
                 value_bytes_max: VALUE_BYTES_MAX_MAX,
                 ..Bucket::consistent(source.id, name)

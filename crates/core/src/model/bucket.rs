@@ -117,7 +117,7 @@ pub enum Splitting {
 pub enum Standing {
     #[default]
     Original = 0,
-    /// It is being filled, and another bucket may have its name.
+    /// A copy that is being filled. Another bucket may have its name.
     Copy = 1,
     /// A copy that has got its name.
     Published = 2,

@@ -16,16 +16,16 @@ use crate::scenarios::split_bucket::NODES;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Fate {
     Answered,
-    /// It takes effect, and fails.
+    /// The step takes effect, and the follower sees a failure.
     AnswerLost,
-    /// It fails, and is not sent.
+    /// The step is not sent, and the follower sees a failure.
     Held,
 }
 
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Failed;
 
-/// It is called before each step, with the step's number and name.
+/// Decides each step's fate. A hook is called before each step, with the step's number and name.
 type Hook<'a> = &'a mut dyn FnMut(&mut Fixture, usize, &str, &Step) -> Fate;
 
 pub(super) struct SimLink<'a> {

@@ -55,7 +55,7 @@ pub struct Publication {
     pub copy: u32,
     /// The bucket that must have the name now.
     pub replaced: Option<u32>,
-    /// That bucket stays, as a retired one. Otherwise it is dropped.
+    /// The replaced bucket stays, as a retired one. Otherwise it is dropped.
     pub keeps_replaced: bool,
     /// An available bucket must still have the fence under which it was copied.
     pub fence: WriteFence,
@@ -67,7 +67,7 @@ pub struct Found {
     pub cluster: u64,
     /// The bucket that clients reach.
     pub named: Option<u32>,
-    /// That bucket's settings, as a backup has them.
+    /// The named bucket's settings, as a backup has them.
     pub settings: Bytes,
     pub fence: WriteFence,
     /// The hidden bucket that is being filled.

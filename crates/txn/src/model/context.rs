@@ -59,7 +59,7 @@ pub struct JobContext {
     pub may_split: bool,
     /// It is the bucket of DynamoDB's tables, which has neither keys nor watchers.
     pub has_tables: bool,
-    /// Not 0 in a bucket that has replaced another one. It tells its cursors from those of that bucket.
+    /// Not 0 in a bucket that has replaced another one. The tag tells the two buckets' cursors apart.
     pub cursor_tag: u16,
     pub asker: Asker,
 }

@@ -63,7 +63,7 @@ pub(crate) struct Root {
     pub guarantees: u8,
     /// The fence by which the group was last closed. It is stored after the flags, unless it is 0.
     pub fence: WriteFence,
-    /// It is stored with the flags.
+    /// The role is stored with the flags.
     pub role: Role,
     /// The job runs in a group or a transaction. This field is not stored.
     pub is_split: bool,

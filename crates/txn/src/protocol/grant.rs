@@ -51,10 +51,10 @@ pub(crate) struct Grant {
     /// The part of `time_ms` for which the group has been down. It is encoded after the appendix, unless it is 0.
     #[serde(skip)]
     pub outage_ms: u64,
-    /// It is encoded after `outage_ms`, unless both it and the role have their defaults.
+    /// The fence is encoded after `outage_ms`, unless both it and the role have their defaults.
     #[serde(skip)]
     pub fence: WriteFence,
-    /// It is encoded with the fence.
+    /// The role is encoded with the fence.
     #[serde(skip)]
     pub role: Role,
 }

@@ -50,7 +50,7 @@ pub(crate) struct Tracking {
     running: VecDeque<(u64, Named)>,
     /// The keys of the command or transaction that is being dispatched.
     queued: Vec<Named>,
-    /// That command or transaction flushes.
+    /// True if the command or transaction that is being dispatched has a flush.
     pub is_flush_queued: bool,
     /// The ticket of the connection's last flush.
     pub flush_ticket: Option<u64>,

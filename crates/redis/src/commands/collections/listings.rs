@@ -16,7 +16,8 @@ use crate::protocol::error::{Error, Result};
 use crate::protocol::number;
 use crate::protocol::reply::Reply;
 
-/// It is above the hash of any member, and above any cursor of an available bucket.
+/// Added to the cursors of a bucket that has replaced another one. The tag is above the hash of any member, and above
+/// any cursor of an available bucket.
 const CURSOR_TAG: u64 = 1 << 48;
 
 #[rustfmt::skip]

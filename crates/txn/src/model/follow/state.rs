@@ -21,7 +21,7 @@ pub struct FollowRecord {
     /// Rises with each aborted switch, so that a late call of that switch can't retire the bucket again.
     pub epoch: u64,
     pub retired_by: Option<Switch>,
-    /// It stays after the bucket is opened, as the proof of that.
+    /// What the bucket knows of its source. That stays after the bucket is opened, as the proof of the switch.
     pub standby: Option<Standby>,
 }
 
