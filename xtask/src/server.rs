@@ -73,8 +73,8 @@ pub enum Kind {
     TorcDevAsRedisCluster,
     /// Like `TorcDevAsRedis`, with `redis_cluster` and `--secure`.
     TorcDevSecured,
-    /// Like `TorcDev`, with `--etcd`.
-    TorcDevWithEtcd,
+    /// Like `TorcDev`, with etcd's port and memcached's.
+    TorcDevWithAllPorts,
     /// A cluster of three nodes of etcd, with its default settings.
     ThreeEtcd,
 }
@@ -87,6 +87,7 @@ impl Kind {
                 vec![("TORC_REDIS_CLUSTER", "true"), ("TORC_REDIS_CLUSTER_REDIRECTS", "true")]
             }
             Self::TorcDevSecured => vec![("TORC_REDIS_CLUSTER", "true")],
+            Self::TorcDevWithAllPorts => vec![("TORC_MEMCACHED_BUCKET", "strong")],
             _ => Vec::new(),
         }
     }
@@ -312,7 +313,7 @@ impl Server {
             | Kind::TorcDevThatFails
             | Kind::TorcDevAsRedis
             | Kind::TorcDevAsRedisCluster
-            | Kind::TorcDevWithEtcd
+            | Kind::TorcDevWithAllPorts
             | Kind::TorcDevSecured => self.launch_torc_dev()?,
         }
         for index in 0..self.addresses.len() {
@@ -370,7 +371,7 @@ impl Server {
             .arg(&self.folder)
             .args((self.kind == Kind::TorcDevThatFails).then_some("--allow-faults"))
             .args((self.kind == Kind::TorcDevSecured).then_some("--secure"))
-            .args((self.kind == Kind::TorcDevWithEtcd).then_some("--etcd"))
+            .args((self.kind == Kind::TorcDevWithAllPorts).then_some("--etcd"))
             .envs(self.kind.variables());
         // These clusters get a target for backups, but make them only on request.
         if matches!(self.kind, Kind::TorcDevThatFails | Kind::TorcDevAsRedis) {
@@ -380,7 +381,7 @@ impl Server {
         }
         if matches!(
             self.kind,
-            Kind::TorcDev | Kind::TorcDevThatFails | Kind::TorcDevWithEtcd
+            Kind::TorcDev | Kind::TorcDevThatFails | Kind::TorcDevWithAllPorts
         ) {
             command.args(["--redis", "available"]);
         }

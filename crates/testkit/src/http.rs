@@ -76,6 +76,12 @@ impl Http {
     }
 
     pub fn send(&mut self, method: &str, target: &str, headers: &[(&str, &str)], body: &[u8]) -> Result<Answer> {
+        self.request(method, target, headers, body)?;
+        self.answer(method == "HEAD")
+    }
+
+    /// Sends a request, and reads no answer.
+    pub fn request(&mut self, method: &str, target: &str, headers: &[(&str, &str)], body: &[u8]) -> Result<()> {
         let mut request = format!(
             "{method} {target} HTTP/1.1\r\nhost: test\r\ncontent-length: {}\r\n",
             body.len()
@@ -89,8 +95,7 @@ impl Http {
         request.push_str("\r\n");
         let mut bytes = request.into_bytes();
         bytes.extend_from_slice(body);
-        self.write(&bytes)?;
-        self.answer(method == "HEAD")
+        self.write(&bytes)
     }
 
     /// Sends any bytes, for a request that comes in parts.

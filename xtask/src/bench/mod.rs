@@ -23,7 +23,7 @@ use self::context::Bench;
 pub use self::options::Options;
 use self::options::Part;
 pub use self::parts::etcd::build as build_etcd;
-use self::parts::{counts, etcd, level, memory, merging, overwrites, shapes, single, upkeep};
+use self::parts::{counts, etcd, interfaces, level, memory, merging, overwrites, shapes, single, upkeep};
 
 pub fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
     if options.wants(Part::Counts) {
@@ -39,6 +39,7 @@ pub fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
     }
     for part in Part::value_variants().iter().filter(|part| options.wants(**part)) {
         match part {
+            Part::Interfaces => interfaces::measure(bench),
             Part::Single => single::measure(bench),
             Part::Shapes => shapes::measure(bench),
             Part::Memory => memory::measure(bench),

@@ -33,6 +33,9 @@ pub struct Options {
     /// The rows of single [default: all].
     #[arg(long, value_enum, value_delimiter = ',')]
     pub(super) rows: Vec<Row>,
+    /// The shapes of interfaces whose names have this text [default: all].
+    #[arg(long, value_name = "TEXT")]
+    pub(super) shapes: Option<String>,
     /// The kinds of work in upkeep [default: all].
     #[arg(long, value_enum, value_delimiter = ',')]
     pub(super) works: Vec<Work>,
@@ -61,6 +64,8 @@ pub struct Options {
 /// What is measured.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(super) enum Part {
+    /// Many shapes of requests of HTTP, DynamoDB, etcd and memcached on three nodes, against Valkey with two replicas.
+    Interfaces,
     /// The common commands on one node, against Valkey and Redis.
     Single,
     /// Many command shapes at two sizes in a consistent bucket, against Valkey.

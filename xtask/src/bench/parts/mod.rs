@@ -2,6 +2,7 @@
 
 pub mod counts;
 pub mod etcd;
+pub mod interfaces;
 pub mod level;
 pub mod memory;
 pub mod merging;

@@ -53,7 +53,7 @@ pub fn measure(bench: &Bench) -> anyhow::Result<()> {
 
     let start = |kind, program: &Path, name| Server::start(kind, program, &bench.fresh(name)?, Durability::Always);
     let etcd = start(Kind::ThreeEtcd, &built.join("etcd"), "etcd")?;
-    let torc = start(Kind::TorcDevWithEtcd, &bench.program, "against-etcd")?;
+    let torc = start(Kind::TorcDevWithAllPorts, &bench.program, "against-etcd")?;
     let in_mode = |mode: Mode| {
         (
             &torc,
