@@ -14,7 +14,7 @@ struct Lane<K, T> {
 }
 
 #[derive(Debug)]
-pub(crate) struct FairQueue<K, T> {
+pub struct FairQueue<K, T> {
     /// Only a lane that is alone may be empty. It keeps its memory for the next item.
     lanes: Vec<Lane<K, T>>,
     len: usize,
@@ -34,12 +34,12 @@ impl<K, T> Default for FairQueue<K, T> {
 
 impl<K: PartialEq, T> FairQueue<K, T> {
     #[inline]
-    pub(crate) fn len(&self) -> usize {
+    pub fn len(&self) -> usize {
         self.len
     }
 
     #[inline]
-    pub(crate) fn is_empty(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
         self.len == 0
     }
 
@@ -49,7 +49,7 @@ impl<K: PartialEq, T> FairQueue<K, T> {
     }
 
     #[inline(always)]
-    pub(crate) fn push(&mut self, tenant: K, item: T) {
+    pub fn push(&mut self, tenant: K, item: T) {
         let served = self.level;
         let at = match (&mut self.lanes[..], self.len) {
             ([idle], 0) => {
@@ -68,7 +68,7 @@ impl<K: PartialEq, T> FairQueue<K, T> {
     }
 
     #[inline]
-    pub(crate) fn pop(&mut self) -> Option<T> {
+    pub fn pop(&mut self) -> Option<T> {
         self.pop_if(|_| true)
     }
 

@@ -2,7 +2,7 @@
 
 pub(crate) mod cursor;
 pub(crate) mod deadlines;
-pub(crate) mod fair_queue;
+pub mod fair_queue;
 pub mod features;
 pub mod id;
 pub mod limits;

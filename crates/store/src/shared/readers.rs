@@ -1,9 +1,9 @@
 //! Reader thread pools, for reads that may wait for the disk and must block nothing else.
 
-use std::collections::VecDeque;
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 
-use torc_core::base::id::Token;
+use torc_core::base::fair_queue::FairQueue;
+use torc_core::base::id::{BucketId, Token};
 use torc_core::model::storage::{StoreError, StoreReply};
 
 use crate::base::lock::lock;
@@ -20,7 +20,7 @@ type Read = Box<dyn FnOnce(&Shared) -> Option<(Token, StoreReply)> + Send>;
 
 #[derive(Default)]
 struct State {
-    waiting: VecDeque<Read>,
+    waiting: FairQueue<Option<BucketId>, Read>,
     /// The number of threads that have started.
     threads: usize,
     /// Threads that sleep, and that nobody has woken yet.
@@ -28,7 +28,8 @@ struct State {
     is_closed: bool,
 }
 
-/// A queue of reads, served by one or more threads. It is bounded by the operations that the core admits.
+/// A queue of reads, served by one or more threads, in which buckets take turns. It is bounded by the operations that
+/// the core admits.
 #[derive(Default)]
 pub(crate) struct Readers {
     state: Mutex<State>,
@@ -36,14 +37,15 @@ pub(crate) struct Readers {
 }
 
 impl Readers {
-    /// Queues a read, whose result answers `token`.
+    /// Queues a read, whose result answers `token`. Those of one bucket keep their order, as do those of none.
     pub(crate) fn push(
         &self,
+        bucket: Option<BucketId>,
         token: Token,
         read: impl FnOnce(&Shared) -> Result<StoreReply, StoreError> + Send + 'static,
     ) {
         let answer = move |shared: &Shared| Some((token, read(shared).unwrap_or_else(StoreReply::Failed)));
-        self.add(lock(&self.state), Box::new(answer));
+        self.add(lock(&self.state), bucket, Box::new(answer));
     }
 
     /// Queues work that only speeds up later reads. It is dropped if the threads are busy.
@@ -54,12 +56,12 @@ impl Readers {
                 work(shared);
                 None
             };
-            self.add(state, Box::new(unanswered));
+            self.add(state, None, Box::new(unanswered));
         }
     }
 
-    fn add(&self, mut state: MutexGuard<'_, State>, read: Read) {
-        state.waiting.push_back(read);
+    fn add(&self, mut state: MutexGuard<'_, State>, bucket: Option<BucketId>, read: Read) {
+        state.waiting.push(bucket, read);
         let awake = state.threads.saturating_sub(state.idle);
         if state.idle > 0 && state.waiting.len() > awake * WAITING_EACH {
             state.idle -= 1;
@@ -94,6 +96,26 @@ impl Readers {
             state.idle += 1;
             state = self.arrived.wait(state).unwrap_or_else(PoisonError::into_inner);
         }
-        state.waiting.pop_front()
+        state.waiting.pop()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+
+    #[test]
+    fn a_read_waits_for_no_queue_of_another_bucket() {
+        let readers = Readers::default();
+        let replies = [1, 1, 1, 1, 2].map(|bucket| {
+            let reply = Arc::new(StoreReply::Done);
+            let waiting = Arc::downgrade(&reply);
+            readers.push(Some(BucketId(bucket)), Token(0), |_| Ok(Arc::unwrap_or_clone(reply)));
+            waiting
+        });
+        drop([readers.take(), readers.take()]);
+        assert_eq!(replies.map(|reply| reply.strong_count()), [0, 1, 1, 1, 0]);
     }
 }

@@ -131,7 +131,7 @@ impl Store {
                 self.scan(token, range, direction, records_max, bytes_max, is_background)
             }
             StoreOp::ScanIntact(range, size) => {
-                self.shared.reader.push(token, move |shared| {
+                self.shared.reader.push(Some(range.bucket), token, move |shared| {
                     let page = Scan::of_intact(*range, size, shared)?.page(size.bytes_max, &shared.tombstones_passed);
                     page.map(StoreReply::Page)
                 });
@@ -142,12 +142,12 @@ impl Store {
             StoreOp::HashRange(ask) => {
                 let scan = Scan::of_hashes(&ask, &self.shared);
                 let read = move |_: &Shared| scan.hashes(&ask).map(StoreReply::Page);
-                self.shared.background.push(token, read);
+                self.shared.background.push(None, token, read);
                 None
             }
             StoreOp::Summarize(ask) => {
                 let scan = Scan::of_outlines(&ask.range, ask.records_max, &self.shared);
-                self.shared.reader.push(token, move |shared| {
+                self.shared.reader.push(Some(ask.range.bucket), token, move |shared| {
                     let page = scan.summary(&ask, &shared.tombstones_passed, |_name, _stored| {});
                     page.map(StoreReply::Page)
                 });
@@ -155,8 +155,9 @@ impl Store {
             }
             StoreOp::ScanFronts(ask) => {
                 let scan = Scan::of_outlines(&ask.range, ask.records_max, &self.shared);
-                let read = move |shared: &Shared| scan.fronts(&ask, &shared.tombstones_passed).map(StoreReply::Page);
-                self.shared.reader.push(token, read);
+                self.shared.reader.push(Some(ask.range.bucket), token, move |shared| {
+                    scan.fronts(&ask, &shared.tombstones_passed).map(StoreReply::Page)
+                });
                 None
             }
             StoreOp::Commit {
@@ -187,7 +188,7 @@ impl Store {
             StoreOp::ReadLog { group, after, upto } => Some(self.raft_logs.read_entries(group, after, upto)),
             StoreOp::Scrub { from, bytes_max } => {
                 let scrubber = Arc::clone(&self.scrubber);
-                self.shared.scrub_reader.push(token, move |shared| {
+                self.shared.scrub_reader.push(None, token, move |shared| {
                     let mut part = lock(&scrubber).part(&shared.log, &shared.tables, &from, bytes_max)?;
                     part.damaged.retain(|key| !shared.is_in_log(key.as_bytes()));
                     Ok(StoreReply::Scrubbed(part))
@@ -196,7 +197,7 @@ impl Store {
             }
             StoreOp::Discard(corrupt) => {
                 self.discards.push(token);
-                self.shared.scrub_reader.push(token, move |shared| {
+                self.shared.scrub_reader.push(None, token, move |shared| {
                     shared.tables.discard(&corrupt, &|name| shared.is_in_log(name))?;
                     Ok(StoreReply::Done)
                 });
@@ -388,13 +389,14 @@ impl Store {
         {
             return Some(StoreReply::Page(page));
         }
+        let bucket = range.bucket;
         let scan = Scan::new(range, direction, records_max as usize, &self.shared);
         if is_background {
             let read = move |_: &Shared| scan.background_page(bytes_max).map(StoreReply::Page);
-            self.shared.background.push(token, read);
+            self.shared.background.push(None, token, read);
         } else {
             let read = move |shared: &Shared| scan.page(bytes_max, &shared.tombstones_passed).map(StoreReply::Page);
-            self.shared.reader.push(token, read);
+            self.shared.reader.push(Some(bucket), token, read);
         }
         None
     }
@@ -406,7 +408,7 @@ impl Store {
         }
         self.cache_misses += 1;
         if self.loads.wait(token, &key, depth) {
-            self.shared.loaders.push(token, move |shared| {
+            self.shared.loaders.push(Some(key.bucket()), token, move |shared| {
                 let loaded = loads::load(shared, &key, depth, Wait::Always)?;
                 Ok(StoreReply::Record(loaded.record))
             });
