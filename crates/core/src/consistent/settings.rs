@@ -16,8 +16,10 @@ pub struct Settings {
     pub budget: Budget,
     /// The memory of the leaders' record tables.
     pub tables: TableCache,
-    /// A split bucket's group is split above this size, and much sooner while its bucket has few groups.
+    /// A group is split above this size.
     pub group_bytes_max: u64,
+    /// A bucket does not split by load for this many milliseconds after a split.
+    pub split_rest_ms: u64,
     /// The node is about to stop.
     pub is_leaving: bool,
     /// The store is discarding a damaged file, and might remove records that a snapshot transfer writes meanwhile.

@@ -255,6 +255,11 @@ impl Node {
         self.consistent.settings.group_bytes_max = bytes;
     }
 
+    /// Changes how long a bucket rests between splits by load: a simulated run is short.
+    pub fn set_split_rest_ms(&mut self, ms: u64) {
+        self.consistent.settings.split_rest_ms = ms;
+    }
+
     /// Sets the memory that the consistent buckets share.
     pub fn set_group_budget(&mut self, budget: crate::consistent::Budget) {
         self.consistent.settings.budget = budget;

@@ -8,19 +8,10 @@ use std::time::Duration;
 use torc_frontends::findings::table;
 use torc_txn::follow::{Call, Found, Step, Switch};
 
-use crate::harness::{Cluster, Reply, Resp, err, eventually, run, torc};
+use crate::harness::{Cluster, Ending, Reply, Resp, err, eventually, run, torc};
 use crate::health::come;
 
 const WAIT: Duration = Duration::from_secs(60);
-
-/// Tells the clients of a test to end when the test does, also by a panic.
-struct Ending<'a>(&'a AtomicBool);
-
-impl Drop for Ending<'_> {
-    fn drop(&mut self) {
-        self.0.store(true, Relaxed);
-    }
-}
 
 #[track_caller]
 fn number(redis: &mut Resp, line: &str) -> i64 {

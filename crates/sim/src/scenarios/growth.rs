@@ -5,23 +5,29 @@ use std::collections::BTreeSet;
 use torc_core::base::id::RequestId;
 use torc_core::cluster::group_view::{GroupView, Guarantee, SplitObstacle};
 use torc_core::cluster::ring::Wanted;
+use torc_core::cluster::scaling::{Limits, Times};
 use torc_core::gossip::member::Usage;
 use torc_core::model::bucket::{Bucket, Splitting};
 use torc_core::model::command::{Call, Command, Options};
 use torc_core::node::Node;
 use torc_redis::{JobBuilder, Reply};
 use torc_txn::feed;
-use torc_txn::slots::slot_of;
+use torc_txn::slots::{SLOTS, slot_of};
 
 use crate::scenarios::fixture::Fixture;
+use crate::scenarios::members::Autoscaler;
 use crate::scenarios::split_bucket::{NODES, STRONG};
 use crate::setup::releases::ReleasePlan;
 
 impl Fixture {
     pub(super) fn with_default_bucket(seed: u64) -> Self {
+        Self::with_default_bucket_on(NODES, seed)
+    }
+
+    fn with_default_bucket_on(nodes: usize, seed: u64) -> Self {
         let mut bucket = Bucket::consistent(STRONG, "strong");
         bucket.let_split();
-        Self::with_setup(seed, NODES, bucket, |setup| {
+        Self::with_setup(seed, nodes, bucket, |setup| {
             setup.partitions = 16;
             setup.releases = ReleasePlan::PRESENT;
         })
@@ -56,31 +62,43 @@ impl Fixture {
         self.world.request(host, Command::Call(call)).expect("the host runs")
     }
 
-    /// Sends ten reads a tenth of a second, each of one slot. The leaders are as busy as their groups' shares of these
-    /// make them, and no node is less busy than `least_percent`. Returns how many of the reads each host has led.
-    fn read_for(&mut self, seconds: u64, least_percent: u8) -> [usize; NODES] {
+    /// Sends 20 long reads in a second, each of one slot. Returns how many of them each host has led.
+    fn read_for_a_second(&mut self) -> [usize; NODES] {
         let mut led = [0; NODES];
-        for tick in 0..10 * seconds {
-            let leaders = self.leaders();
-            for number in 10 * tick..10 * (tick + 1) {
-                let key = format!("{{{number}}}");
-                let slot = slot_of(key.as_bytes());
-                let mut owners = leaders
-                    .iter()
-                    .filter(|(_, view)| view.slots.is_none_or(|it| it.contains(slot)));
-                let Some(&(leader, _)) = owners.next() else { continue };
-                self.send_line(leader, &format!("MGET {key}a {key}b {key}c"));
+        let leaders = self.leaders();
+        for _ in 0..20 {
+            let tag = self.world.now_us / 50_000;
+            let slot = slot_of(tag.to_string().as_bytes());
+            let has_slot = |(_, view): &&(usize, GroupView)| view.slots.is_none_or(|it| it.contains(slot));
+            if let Some(&(leader, _)) = leaders.iter().find(has_slot) {
+                self.send_line(leader, &format!("EXISTS{}", format!(" {{{tag}}}").repeat(50)));
                 led[leader] += 1;
             }
-            let all = led.iter().sum::<usize>().max(1);
-            for (node, led) in self.nodes_mut().zip(led) {
+            self.pass_ms(50);
+        }
+        led
+    }
+
+    /// Reads with a load that would keep `load_nodes` nodes fully busy. Each leader has its share of that by its slots,
+    /// and no node is less busy than `least_percent`. Returns how many of the reads each host has led.
+    fn read_for(&mut self, seconds: u64, load_nodes: usize, least_percent: u8) -> [usize; NODES] {
+        let mut led = [0; NODES];
+        for _ in 0..seconds {
+            let mut slots = [0; NODES];
+            for (leader, view) in self.leaders().into_iter().filter(|(_, view)| !view.is_filling) {
+                slots[leader] += usize::from(view.slots.map_or(SLOTS, |slots| slots.len()));
+            }
+            for (host, slots) in self.world.hosts.iter_mut().zip(slots) {
+                let Some(node) = &mut host.node else { continue };
                 node.set_usage(Usage {
-                    busy_percent: ((200 * led / all).min(100) as u8).max(least_percent),
+                    busy_percent: (100 * load_nodes * slots / usize::from(SLOTS)).clamp(least_percent.into(), 100)
+                        as u8,
                     free_bytes: 1 << 30,
+                    is_ready: true,
                     ..Usage::default()
                 });
             }
-            self.pass_ms(100);
+            (led.iter_mut().zip(self.read_for_a_second())).for_each(|(sum, count)| *sum += count);
         }
         led
     }
@@ -141,16 +159,45 @@ pub(crate) fn a_bucket_that_a_split_would_hurt_stays_whole(seed: u64) {
 pub(crate) fn a_busy_leader_shares_its_work(seed: u64) {
     let mut fixture = Fixture::with_default_bucket(seed);
     fixture.run_line(0, "SET key value");
-    fixture.read_for(70, 40);
+    fixture.read_for(70, 2, 40);
     assert_eq!(fixture.group_count(), 1, "no node is idle");
-    fixture.read_for(55, 0);
+    fixture.read_for(55, 2, 0);
     assert_eq!(fixture.group_count(), 1, "a minute has not passed");
-    fixture.read_for(20, 0);
+    fixture.read_for(20, 2, 0);
     assert_eq!(fixture.group_count(), 2);
-    let led = fixture.read_for(130, 0);
+    let led = fixture.read_for(130, 2, 0);
     assert_eq!(fixture.group_count(), 2, "the bucket rests");
     let all = led.iter().sum::<usize>();
     assert!(led.iter().all(|led| 100 * led < 65 * all), "{led:?}");
+}
+
+/// The load is too much for three nodes. The bucket spreads over them, the autoscaler adds two, and these get work too.
+pub(crate) fn the_nodes_that_the_autoscaler_adds_get_work(seed: u64) {
+    let mut fixture = Fixture::with_default_bucket_on(3, seed);
+    fixture.run_line(0, "SET key value");
+    let times = Times {
+        grow_after_ms: 6_000,
+        rest_ms: 10_000,
+        ..Times::default()
+    };
+    let mut autoscaler = Autoscaler::new(Limits {
+        times,
+        ..Limits::new(3, NODES)
+    });
+    let mut shares = [0; NODES];
+    for _ in 0..20 {
+        shares = [0; NODES];
+        for _ in 0..20 {
+            fixture.nodes_mut().for_each(|node| node.set_split_rest_ms(10_000));
+            autoscaler.check(&mut fixture);
+            (shares.iter_mut().zip(fixture.read_for(1, 4, 0))).for_each(|(sum, count)| *sum += count);
+        }
+        let all: usize = shares.iter().sum();
+        if shares.iter().all(|led| (all / 12..all / 3).contains(led)) {
+            return;
+        }
+    }
+    panic!("the nodes lead {shares:?} reads in {} groups", fixture.group_count());
 }
 
 fn element(number: usize) -> String {

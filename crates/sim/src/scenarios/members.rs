@@ -191,8 +191,44 @@ pub(crate) fn two_nodes_join_under_one_name(seed: u64) {
     );
 }
 
-/// Three nodes would be 80 % and 30 % busy in turns. The leader learns that by gossip, and runs the autoscaler and the
-/// planner. The cluster must grow to five nodes, and not shrink in between.
+/// The autoscaler and the planner, as the cluster group's leader runs them. Nothing may make it remove a node.
+pub(super) struct Autoscaler {
+    scaler: Scaler,
+    planner: Planner,
+}
+
+impl Autoscaler {
+    pub(super) fn new(limits: Limits) -> Self {
+        Self {
+            scaler: Scaler::new(ScalingMode::Apply, limits, Time(0)),
+            planner: Planner::default(),
+        }
+    }
+
+    pub(super) fn check(&mut self, fixture: &mut Fixture) {
+        let now = Time(fixture.world.now_us);
+        let leader = fixture.node(0);
+        let cluster = leader.ring().cluster();
+        let liveness = leader.liveness_view();
+        let mut command = self.planner.check(now, cluster, &liveness).and_then(PlannerTask::work);
+        match self.scaler.check(now, leader.group().is_leading(), cluster, &liveness) {
+            Some(Action::Propose(change_request)) => command = Some(change_request),
+            Some(Action::Execute(order)) => {
+                (0..order.nodes).for_each(|host| fixture.world.add(host));
+                self.scaler.on_executed(&order);
+            }
+            Some(Action::Drain(change_request)) => panic!("it flaps at {now:?}: {change_request:?}"),
+            None => {}
+        }
+        if let Some(command) = command {
+            fixture.propose(|_| command);
+        }
+        fixture.world.dial();
+    }
+}
+
+/// Three nodes would be 80 % and 30 % busy in turns. The leader learns that by gossip. The cluster must grow to five
+/// nodes, and not shrink in between.
 pub(crate) fn the_load_swings_across_the_thresholds(seed: u64) {
     let mut fixture = Fixture::founded(seed, 3, 3);
     let times = Times {
@@ -200,15 +236,10 @@ pub(crate) fn the_load_swings_across_the_thresholds(seed: u64) {
         rest_ms: 20_000,
         shrink_after_ms: 60_000,
     };
-    let mut scaler = Scaler::new(
-        ScalingMode::Apply,
-        Limits {
-            times,
-            ..Limits::new(3, 5)
-        },
-        Time(0),
-    );
-    let mut planner = Planner::default();
+    let mut autoscaler = Autoscaler::new(Limits {
+        times,
+        ..Limits::new(3, 5)
+    });
     for second in 0..200 {
         let busy_percent = [240, 90][second / 20 % 2] / fixture.world.ring.members().len() as u8;
         for node in fixture.world.hosts.iter_mut().filter_map(|host| host.node.as_mut()) {
@@ -218,24 +249,7 @@ pub(crate) fn the_load_swings_across_the_thresholds(seed: u64) {
                 ..Usage::default()
             });
         }
-        let now = Time(fixture.world.now_us);
-        let leader = fixture.world.hosts[0].node.as_ref().expect("it runs");
-        let cluster = leader.ring().cluster();
-        let liveness = leader.liveness_view();
-        let mut command = planner.check(now, cluster, &liveness).and_then(PlannerTask::work);
-        match scaler.check(now, leader.group().is_leading(), cluster, &liveness) {
-            Some(Action::Propose(change_request)) => command = Some(change_request),
-            Some(Action::Execute(order)) => {
-                (0..order.nodes).for_each(|host| fixture.world.add(host));
-                scaler.on_executed(&order);
-            }
-            Some(Action::Drain(change_request)) => panic!("it flaps after {second} s: {change_request:?}"),
-            None => {}
-        }
-        if let Some(command) = command {
-            fixture.propose(|_| command);
-        }
-        fixture.world.dial();
+        autoscaler.check(&mut fixture);
         fixture.pass_ms(1_000);
     }
     assert!(fixture.cluster().is_settled() && fixture.world.ring.members().len() == 5);

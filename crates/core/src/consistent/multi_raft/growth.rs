@@ -42,7 +42,7 @@ const WORK_MIN: u64 = 10_000;
 /// The work of a request that no group of this node has run.
 const REQUEST_WORK: u64 = 2;
 /// A bucket does not split by load for this long after a split, nor beyond this many groups for each node.
-const REST_MS: u64 = 600_000;
+pub(super) const REST_MS: u64 = 600_000;
 const GROUPS_PER_NODE: usize = 4;
 
 #[derive(Debug, Default)]
@@ -150,7 +150,7 @@ impl Growth {
         busy.free_bytes = liveness.usage.values().map(|usage| usage.free_bytes).min().unwrap_or(0);
     }
 
-    pub(crate) fn follow_ring(&mut self, site: &Site) {
+    pub(crate) fn follow_ring(&mut self, rest_ms: u64, site: &Site) {
         let mut counts = BTreeMap::<BucketId, usize>::new();
         for (_, group) in site.routing.ring().cluster().slot_groups() {
             *counts.entry(group.bucket).or_default() += 1;
@@ -158,7 +158,7 @@ impl Growth {
         let rest = |(bucket, count)| match self.rests.get(&bucket) {
             Some(&(known, until)) if known == count => (bucket, (count, until)),
             _ if count == 1 || active(Mutant::LoadSplitsWithoutRest) => (bucket, (count, Time(0))),
-            _ => (bucket, (count, site.now.time.plus_ms(REST_MS))),
+            _ => (bucket, (count, site.now.time.plus_ms(rest_ms))),
         };
         self.rests = counts.into_iter().map(rest).collect();
     }

@@ -100,6 +100,7 @@ impl Groups {
                 budget: Budget::default(),
                 tables: TableCache::default(),
                 group_bytes_max: GROUP_BYTES_MAX,
+                split_rest_ms: growth::REST_MS,
                 is_leaving: false,
                 is_discarding: false,
             },
@@ -358,7 +359,7 @@ impl Groups {
         self.balance.follow_ring(site.id, site.routing.ring().cluster());
         self.router.follow_ring(site.routing.ring().cluster());
         self.splits.follow_ring(site);
-        self.growth.follow_ring(site);
+        self.growth.follow_ring(self.settings.split_rest_ms, site);
         let is_gone = |id: &GroupId, group: &mut BucketGroup| {
             group.has_no_replica() && part_of(*id, site).is_none() && site.catalog.bucket(bucket_of(*id)).is_none()
         };

@@ -115,3 +115,29 @@ fn run(prefix: &str, mut writer: Http, mut reader: Http, shared: &Shared) -> Wri
     }
     written
 }
+
+/// Calls `write` 1,000 times, one after the other, so that each makes one entry of a consistent bucket's logs. Returns
+/// each node's share of these entries as their leader, in percent.
+pub fn shares_of_writes(mut nodes: Vec<Http>, bucket: &str, write: impl FnMut(u64)) -> Vec<u64> {
+    let series = format!("torc_raft_proposals{{bucket=\"{bucket}\"");
+    let proposals = |http: &mut Http| -> u64 {
+        let metrics = http.send("GET", "/metrics", &[], b"").expect("an answer").text();
+        let lines = metrics.lines().filter(|line| line.starts_with(&series));
+        lines
+            .filter_map(|line| line.rsplit(' ').next()?.parse::<u64>().ok())
+            .sum()
+    };
+    let before = Vec::from_iter(nodes.iter_mut().map(proposals));
+    (0..1_000).for_each(write);
+    let added = |(http, before)| proposals(http).saturating_sub(before) / 10;
+    nodes.iter_mut().zip(before).map(added).collect()
+}
+
+/// Sets the flag that ends a test's clients when it is dropped, also by a panic.
+pub struct Ending<'a>(pub &'a AtomicBool);
+
+impl Drop for Ending<'_> {
+    fn drop(&mut self) {
+        self.0.store(true, Ordering::Relaxed);
+    }
+}

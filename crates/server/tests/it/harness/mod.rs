@@ -24,7 +24,7 @@ pub use checks::Check;
 pub use cluster::{Cluster, Settings};
 pub use command::{done, err, on_a_terminal, run, torc, torc_with};
 pub use dev::Dev;
-pub use load::Load;
+pub use load::{Ending, Load, shares_of_writes};
 pub use node::{Node, TORC};
 pub use port_block::PortBlock;
 pub use resp::{Reply, Resp, command};

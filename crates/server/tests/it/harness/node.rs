@@ -151,8 +151,12 @@ impl Node {
 
     /// The groups of `strong`, as this node sees them.
     pub fn groups(&self) -> Vec<Value> {
+        self.groups_of("strong")
+    }
+
+    pub fn groups_of(&self, bucket: &str) -> Vec<Value> {
         let all: Vec<Value> = serde_json::from_value(self.json("/v1/status")["groups"].take()).expect("groups");
-        all.into_iter().filter(|group| group["bucket"] == "strong").collect()
+        all.into_iter().filter(|group| group["bucket"] == bucket).collect()
     }
 
     /// Replaces the faults in force; `{}` heals.

@@ -7,16 +7,7 @@ use serde_json::json;
 use torc_frontends::findings::table;
 
 use super::{WAIT, aging, come, come_while, restart_with, small};
-use crate::harness::{Cluster, Settings, eventually};
-
-/// Sets its flag when it is dropped, also by a panic.
-struct Ending<'a>(&'a AtomicBool);
-
-impl Drop for Ending<'_> {
-    fn drop(&mut self) {
-        self.0.store(true, Ordering::Relaxed);
-    }
-}
+use crate::harness::{Cluster, Ending, Settings, eventually};
 
 #[test]
 #[ignore = "takes seconds: cargo xtask ci tests"]

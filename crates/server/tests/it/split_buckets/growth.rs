@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use torc_core::base::random::Random;
 
 use super::*;
+use crate::harness::Ending;
 
 const ACCOUNTS: u64 = 200;
 
@@ -40,15 +41,6 @@ fn transfer(mut redis: Resp, seed: u64, moved: &AtomicU64, is_over: &AtomicBool)
         }
     }
     errors
-}
-
-/// Ends the clients, also if the test fails.
-pub(super) struct Ending<'a>(pub &'a AtomicBool);
-
-impl Drop for Ending<'_> {
-    fn drop(&mut self) {
-        self.0.store(true, Relaxed);
-    }
 }
 
 #[test]

@@ -2,11 +2,12 @@
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 
+use serde_json::{Value, json};
 use torc_frontends::findings::table;
 
-use super::growth::Ending;
 use super::*;
-use crate::harness::{Node, torc_with};
+use crate::dynamodb::new_table;
+use crate::harness::{Ending, Http, Node, shares_of_writes, torc_with};
 use crate::health::come;
 
 const SMALL_GROUPS: &str = "partitions = 64\ngroup_bytes_max = \"1MiB\"";
@@ -25,7 +26,7 @@ fn bytes_by_node(cluster: &Cluster, bucket: &str) -> Vec<u64> {
             .filter(|group| group["bucket"] == bucket && group["bytes"].is_u64())
     }));
     let held_by = |node: &Node| {
-        let is_voter = |group: &&serde_json::Value| {
+        let is_voter = |group: &&Value| {
             group["voters"]
                 .as_array()
                 .is_some_and(|all| all.contains(&node.name.as_str().into()))
@@ -172,33 +173,109 @@ fn a_bucket_of_the_previous_release_says_that_it_cannot_split() {
     seen.go(node);
 }
 
-#[test]
-#[ignore = "computes for over a minute: cargo xtask ci large-commands"]
-fn a_busy_leader_hands_half_of_its_commands_to_another_node() {
-    let cluster = Cluster::of(3, "partitions = 32");
+/// Keeps the leader of a bucket busy with `work`, until a second node leads a group of it. Then each of the two must
+/// get about half of the commands that `write` sends.
+fn spread_by_load<C: Send>(
+    cluster: &Cluster,
+    bucket: &str,
+    connect: impl Fn(&Node) -> C,
+    work: impl Fn(&mut C, u64) + Sync,
+    write: impl Fn(&mut C, u64),
+) {
+    let groups = || cluster[0].groups_of(bucket);
+    let first = groups()[0]["leader"].take();
+    let leader = cluster.nodes.iter().find(|node| first == node.name.as_str());
+    let leader = leader.expect("it has a leader");
     let is_over = &AtomicBool::new(false);
-    let script = b"for _ = 1, 20000 do end return redis.call('exists', KEYS[1])";
-    cluster[0].database(1).insist(&[b"SET", b"a", b"1"]);
+    let work = &work;
     std::thread::scope(|scope| {
         let _ending = Ending(is_over);
-        for client in 0..4 {
-            let mut redis = leader(&cluster).database(1);
-            scope.spawn(move || {
-                for number in (client..).step_by(4).take_while(|_: &u64| !is_over.load(Relaxed)) {
-                    redis.insist(&[b"EVAL", script, b"1", format!("key{number}").as_bytes()]);
-                }
-            });
+        for first in 0..4 {
+            let mut client = connect(leader);
+            let numbers = (first..).step_by(4).take_while(|_| !is_over.load(Relaxed));
+            scope.spawn(move || numbers.for_each(|number| work(&mut client, number)));
         }
         eventually("two nodes lead", 3 * SOON, || {
-            let groups = cluster[0].groups();
+            let groups = groups();
             let leaders = Vec::from_iter(groups.iter().filter_map(|group| group["leader"].as_str()));
             matches!(leaders[..], [one, other] if one != other) && groups.iter().all(|it| it["state"] == "serving")
         });
     });
-    // The keys are spread evenly, so each leader's share of the slots is its share of the commands.
-    let slots = cluster[0].groups()[1]["slots"].take();
-    let first = slots
-        .as_str()
-        .and_then(|slots| slots.split('-').next()?.parse::<u16>().ok());
-    assert!(first.is_some_and(|first| (6_500..10_000).contains(&first)), "{slots}");
+    let mut client = connect(leader);
+    let nodes = Vec::from_iter(cluster.nodes.iter().map(Node::http));
+    let mut shares = shares_of_writes(nodes, bucket, |number| write(&mut client, number));
+    shares.sort_unstable();
+    assert!(matches!(shares[..], [0, 35..=50, _]), "{shares:?} %");
+}
+
+#[test]
+#[ignore = "computes for over a minute: cargo xtask ci large-commands"]
+fn a_busy_leader_hands_half_of_its_commands_to_another_node() {
+    let cluster = Cluster::of(3, "partitions = 32");
+    let script = b"for _ = 1, 20000 do end return redis.call('exists', KEYS[1])";
+    cluster[0].database(1).insist(&[b"SET", b"a", b"1"]);
+    spread_by_load(
+        &cluster,
+        "strong",
+        |node| node.database(1),
+        |redis, number| redis.insist(&[b"EVAL", script, b"1", format!("key{number}").as_bytes()]),
+        |redis, number| redis.insist(&[b"INCR", format!("key{number}").as_bytes()]),
+    );
+}
+
+#[test]
+#[ignore = "computes for over a minute: cargo xtask ci large-commands"]
+fn a_busy_table_hands_half_of_its_requests_to_another_node() {
+    const CUSTOMERS: u64 = 200;
+    let cluster = Cluster::of(3, "partitions = 32");
+    let ask = |http: &mut Http, operation: &str, request: Value| {
+        let answer = http.send(
+            "POST",
+            &format!("/v1/dynamodb/{operation}"),
+            &[],
+            request.to_string().as_bytes(),
+        );
+        answer.expect("an answer").expect(200).json()
+    };
+    let item = |customer: u64, order: u64| {
+        let id = (customer % CUSTOMERS).to_string();
+        json!({ "id": { "S": id }, "n": { "N": order.to_string() } })
+    };
+    let mut table = new_table("Orders");
+    for (list, entry) in [
+        (
+            "AttributeDefinitions",
+            json!({ "AttributeName": "n", "AttributeType": "N" }),
+        ),
+        ("KeySchema", json!({ "AttributeName": "n", "KeyType": "RANGE" })),
+    ] {
+        table[list].as_array_mut().expect("a list").push(entry);
+    }
+    let mut http = cluster[0].http();
+    ask(&mut http, "CreateTable", table);
+    for batch in 0..4 * CUSTOMERS {
+        let orders = (0..25).map(|order| json!({ "PutRequest": { "Item": item(batch, 25 * batch + order) } }));
+        ask(
+            &mut http,
+            "BatchWriteItem",
+            json!({ "RequestItems": { "Orders": Vec::from_iter(orders) } }),
+        );
+    }
+    let count_orders = |http: &mut Http, customer| {
+        let query = json!({
+            "TableName": "Orders",
+            "KeyConditionExpression": "id = :id",
+            "ExpressionAttributeValues": { ":id": item(customer, 0)["id"] },
+            "Select": "COUNT",
+            "ConsistentRead": true,
+        });
+        assert_eq!(ask(http, "Query", query)["Count"], 100);
+    };
+    spread_by_load(&cluster, "ddb.", Node::http, count_orders, |http, number| {
+        ask(
+            http,
+            "PutItem",
+            json!({ "TableName": "Orders", "Item": item(number, number) }),
+        );
+    });
 }
