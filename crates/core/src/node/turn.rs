@@ -15,7 +15,7 @@ use crate::site::local::{Origin, RunsAt};
 const PREFETCHED_COMMANDS: usize = 32;
 /// The end of a burst begins no further command after those that name so many records. That is a few milliseconds of
 /// work, so that heartbeats get a turn.
-const BURST_RECORDS_MAX: usize = 1_024;
+const BURST_RECORDS_MAX: usize = 512;
 
 #[derive(Debug)]
 pub(super) struct WaitingCommand {

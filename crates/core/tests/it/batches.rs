@@ -85,7 +85,7 @@ fn writes_of_several_records_wait_for_a_tick_which_leaves_what_is_too_much_work_
     assert_eq!(cluster.nodes[&node].next_deadline(), cluster.now.time);
     assert_eq!(
         cluster.records_unsynced(node),
-        512 * 3,
+        256 * 3,
         "each has a head and two fields"
     );
     cluster.stalled.clear();

@@ -21,6 +21,8 @@ use crate::site::memory_budget::Reservation;
 
 /// A comparison is its operation's only request.
 pub(crate) const ATTEMPT: u16 = 0;
+/// A comparison with more reads makes room for all that it may have.
+const FEW_READS: usize = 8;
 
 /// Who waits for a read.
 #[derive(Debug)]
@@ -79,6 +81,11 @@ impl Comparison {
     /// Adds a read whose work is that of so many bytes. Returns true if the comparison is full.
     #[inline]
     pub(crate) fn add(&mut self, read: ComparedRead, want: (Epoch, ReadWant), bytes: usize) -> bool {
+        // A read is large, so the reads of a pipeline are not copied at each doubling.
+        if self.reads.len() == FEW_READS {
+            self.reads.reserve_exact(COMPARED_READS_MAX - FEW_READS);
+            self.wants.reserve_exact(COMPARED_READS_MAX - FEW_READS);
+        }
         self.reads.push(read);
         self.wants.push(want);
         self.bytes += bytes;

@@ -72,12 +72,14 @@ pub(crate) fn found(record: Option<&Record>, cleared_at: Hlc, wall: Wall, answer
             found.context = Some(ClientContext::Clock(record.highest().max(cleared_at)));
             let record = record.shown_at(cleared_at, wall);
             match shown(&record, cleared_at, wall) {
-                Shown::Value(value) => found.siblings.push(Sibling {
-                    dot: record.timestamp.dot,
-                    value: value.clone(),
-                    written_at: record.timestamp.hlc,
-                    expires_at: record.expires_at(),
-                }),
+                Shown::Value(value) => {
+                    found.siblings = vec![Sibling {
+                        dot: record.timestamp.dot,
+                        value: value.clone(),
+                        written_at: record.timestamp.hlc,
+                        expires_at: record.expires_at(),
+                    }];
+                }
                 Shown::Collection => found.is_hash = true,
                 Shown::Nothing => found.tombstones += 1,
             }

@@ -66,6 +66,8 @@ impl Reading {
             Kept::Encoded(stored) => codec::decode_kept(stored),
             Kept::Decoded(record) => Some(record.clone()),
         };
+        // Most reads have one record, and a vector would make room for four.
+        records.reserve_exact(usize::from(records.is_empty()));
         match record {
             Some(record) => records.push((key.clone(), Arc::new(record))),
             None => self.is_broken = true,

@@ -56,7 +56,7 @@ pub(super) type PackAny = fn(&Message) -> Result<v1::Body, EncodeError>;
 pub(super) type UnpackAny = fn(v1::Body) -> Result<Message, WireError>;
 
 pub(super) fn pack(items: &[Message], pack_any: PackAny) -> Result<Bytes, EncodeError> {
-    let mut out = Vec::with_capacity(128 * items.len());
+    let mut out = Vec::with_capacity(items.iter().map(|item| 64 + item.bundled_bytes().unwrap_or(0)).sum());
     for item in items {
         match item {
             Message::Read(read) if !matches!(read.want, ReadWant::Range { summary: Some(_), .. }) => {
