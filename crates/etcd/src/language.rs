@@ -68,14 +68,15 @@ impl Language for Etcd {
     }
 }
 
-/// Runs a request, and writes its reply only if it has succeeded.
+/// Runs a request, and writes its reply only if it has succeeded. The large futures are boxed, or every job would copy
+/// them.
 async fn perform(tx: &Tx, kind: Kind, request: Bytes, out: &mut Vec<u8>) -> Result<()> {
     let history = &mut History::open(tx).await?;
     let is_about_load = kind == Kind::Load || (kind == Kind::Summary && !request.is_empty());
     match kind {
         _ if history.state.is_loading && !is_about_load => Err(Error::LOADING),
         _ if history.state.is_deleting && waits_for_deletion(kind, history).await? => Err(Error::DELETING),
-        Kind::Dump => finish(&dump::read(history, decode(request)?).await?, history, out),
+        Kind::Dump => finish(&Box::pin(dump::read(history, decode(request)?)).await?, history, out),
         Kind::Summary => {
             let state = history.state;
             let summary = Summary {
@@ -86,12 +87,12 @@ async fn perform(tx: &Tx, kind: Kind, request: Bytes, out: &mut Vec<u8>) -> Resu
             finish(&summary, history, out)
         }
         Kind::Scan => finish(&range::part(history, decode(request)?).await?, history, out),
-        Kind::Events => finish(&events::read(history, &decode(request)?).await?, history, out),
+        Kind::Events => finish(&Box::pin(events::read(history, &decode(request)?)).await?, history, out),
         Kind::LeaseTimeToLive => finish(&leases::time_to_live(history, &decode(request)?).await?, history, out),
         Kind::LeaseLeases => finish(&leases::list(tx).await?, history, out),
         Kind::Txn => {
             txn_size::check(&request)?;
-            finish(&txn::run(history, &decode(request)?).await?, history, out)
+            finish(&Box::pin(txn::run(history, &decode(request)?)).await?, history, out)
         }
         // Only a job whose answer is stored may write, since any other may run twice.
         _ if !tx.may_write() => Err(torc_txn::Error::Malformed.into()),
@@ -106,20 +107,28 @@ async fn perform(tx: &Tx, kind: Kind, request: Bytes, out: &mut Vec<u8>) -> Resu
             writes::check_put(history, &put).await?;
             finish(&writes::put(history, &put).await?, history, out)
         }
-        Kind::DeleteRange => finish(&writes::delete_range(history, &decode(request)?).await?, history, out),
-        Kind::Delete => finish(&deletion::run(history, &decode(request)?).await?, history, out),
+        Kind::DeleteRange => finish(
+            &Box::pin(writes::delete_range(history, &decode(request)?)).await?,
+            history,
+            out,
+        ),
+        Kind::Delete => finish(
+            &Box::pin(deletion::run(history, &decode(request)?)).await?,
+            history,
+            out,
+        ),
         Kind::Compact => {
             compaction::compact(history, decode::<CompactionRequest>(request)?.revision)?;
             finish(&(), history, out)
         }
         Kind::Load => {
             txn_size::check_fields(&request)?;
-            load::run(history, &decode(request)?).await?;
+            Box::pin(load::run(history, &decode(request)?)).await?;
             finish(&(), history, out)
         }
         Kind::LeaseGrant => finish(&leases::grant(tx, &decode(request)?).await?, history, out),
         Kind::LeaseRevoke => {
-            leases::revoke(history, decode::<LeaseId>(request)?.id).await?;
+            Box::pin(leases::revoke(history, decode::<LeaseId>(request)?.id)).await?;
             finish(&(), history, out)
         }
         Kind::LeaseKeepAlive => {

@@ -75,7 +75,8 @@ pub async fn serve(shard: &Rc<Shard>, stream: Stream, client: &Rc<Client>, port:
     guard::greet(&connection);
     let service = service_fn(|request| {
         let connection = Rc::clone(&connection);
-        async move { Ok::<_, !>(answer(connection, request).await) }
+        // The future has kilobytes, and hyper moves it several times on its way into a task.
+        Box::pin(async move { Ok::<_, !>(answer(connection, request).await) })
     });
     let mut builder = auto::Builder::new(LocalTasks);
     // `Client` enforces the timeouts.
