@@ -328,7 +328,9 @@ impl Coverage {
         let Message::Consistent(ConsistentMessage::Group(group, message)) = &envelope.message else {
             return;
         };
-        let GroupMessage::Calls(asks) = &**message else { return };
+        let (GroupMessage::Calls(asks) | GroupMessage::FollowerCalls(asks, _)) = &**message else {
+            return;
+        };
         for ask in asks {
             let last = self.lanes.entry((ask.call.caller, ask.call.lane)).or_default();
             let order = ask.call.number.cmp(last);

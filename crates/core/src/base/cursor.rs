@@ -1,6 +1,7 @@
 //! Byte-level decoding of input from a disk, a peer or a client. Every read is bounds-checked, and every number has one
 //! canonical encoding, so encoded values can be compared and hashed byte by byte. Variable-length integers are LEB128.
 
+use bytes::Bytes;
 use smallvec::SmallVec;
 use torc_txn::codec::take_number;
 
@@ -10,12 +11,17 @@ use torc_txn::codec::take_number;
 #[error("the bytes are malformed")]
 pub struct Malformed;
 
+/// A shorter piece of shared bytes is copied, so that it does not keep all of them in memory.
+pub(crate) const SHARED_BYTES_MIN: usize = 1 << 20;
+
 /// A position in bytes.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Cursor<'a> {
     bytes: &'a [u8],
     at: usize,
     items_max: usize,
+    /// `bytes`, if pieces may share their memory.
+    shared: Option<&'a Bytes>,
 }
 
 impl<'a> Cursor<'a> {
@@ -29,7 +35,26 @@ impl<'a> Cursor<'a> {
             bytes,
             at: 0,
             items_max,
+            shared: None,
         }
+    }
+
+    /// A cursor whose [`Self::bytes`] does not copy a large piece.
+    pub(crate) fn sharing(bytes: &'a Bytes) -> Self {
+        Self {
+            shared: Some(bytes),
+            ..Self::new(bytes)
+        }
+    }
+
+    /// Reads a length, and so many bytes. They share the memory of all only if they are large, and most of it.
+    pub(crate) fn bytes(&mut self) -> Result<Bytes, Malformed> {
+        let length = self.count(1)?;
+        let taken = self.take(length)?;
+        let shared = self
+            .shared
+            .filter(|all| length >= SHARED_BYTES_MIN.max(all.len() - all.len() / 8));
+        Ok(shared.map_or_else(|| Bytes::copy_from_slice(taken), |all| all.slice_ref(taken)))
     }
 
     /// How many bytes were read.

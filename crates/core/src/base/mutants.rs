@@ -615,6 +615,14 @@ torc_txn::planted_bugs! {
     EarlierHeartbeatConfirms: Run("consistent"),
     /// A read is answered before what it shows is committed.
     UncommittedShown: Run("consistent"),
+    /// The same for a read whose call needs no heartbeat.
+    ConfirmedReadShowsUncommitted: Scenario("reads::a_followers_read_shows_nothing_uncommitted"),
+    /// Such a read fails at once if the leader's record is corrupt, although the followers have it.
+    ConfirmedReadShowsDamage: Scenario("reads::a_followers_read_meets_a_corrupt_record"),
+    /// A follower's call needs no heartbeat, even if that follower and the leader are no majority.
+    AnyFollowerConfirms: Scenario("reads::a_deposed_leader_keeps_one_of_four_followers"),
+    /// A read asks no other follower when the quickest one is silent.
+    ReadWaitsForSilentFollower: Scenario("reads::a_read_takes_one_round_trip_and_outlasts_a_silent_follower"),
     /// A leader forgets what it has written before the store shows it.
     UnpinnedEarly: Run("consistent"),
     /// A long wait ends with its first call.

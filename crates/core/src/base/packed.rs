@@ -18,7 +18,16 @@ pub(crate) fn to_bytes(version: u8, value: &impl Packed) -> Bytes {
 
 /// Reads what [`to_bytes`] gave; `None` if it is malformed, or of another version.
 pub(crate) fn from_bytes<T: Packed>(version: u8, bytes: &[u8]) -> Option<T> {
-    let mut cursor = Cursor::new(bytes.strip_prefix(&[version])?);
+    read(version, Cursor::new(bytes))
+}
+
+/// As [`from_bytes`], without a copy of a [large piece](Cursor::bytes).
+pub(crate) fn from_shared<T: Packed>(version: u8, bytes: &Bytes) -> Option<T> {
+    read(version, Cursor::sharing(bytes))
+}
+
+fn read<T: Packed>(version: u8, mut cursor: Cursor<'_>) -> Option<T> {
+    cursor.u8().ok().filter(|found| *found == version)?;
     let value = T::unpack(&mut cursor).ok()?;
     (cursor.left() == 0).then_some(value)
 }
@@ -130,8 +139,7 @@ impl Packed for Bytes {
     }
 
     fn unpack(from: &mut Cursor<'_>) -> Result<Self, Malformed> {
-        let length = from.count(1)?;
-        from.take(length).map(Self::copy_from_slice)
+        from.bytes()
     }
 }
 

@@ -215,11 +215,30 @@ pub struct LogChange {
     /// Entries after this one are replaced by `entries`. At least `start`; beyond the end of the log only if equal to
     /// `start`.
     pub after: u64,
-    /// The new entries, in order.
+    /// The new entries, in order. Those in `to_apply` lack their data here, which would be one more copy.
     pub entries: Vec<Bytes>,
     /// The index and the data of those of them that will come again in an [`Apply`]. The core keeps these very bytes
     /// until then, so the store can keep them too at no cost.
     pub to_apply: Vec<(u64, Bytes)>,
+}
+
+impl LogChange {
+    /// Each new entry's index and first bytes, and the rest if that is in `to_apply`.
+    pub fn entries_in_parts(&self) -> impl Iterator<Item = (u64, &Bytes, Option<&Bytes>)> {
+        let mut to_apply = self.to_apply.iter().peekable();
+        (self.after + 1..).zip(&self.entries).map(move |(index, front)| {
+            let data = to_apply.next_if(|(of, _)| *of == index);
+            (index, front, data.map(|(_, data)| data))
+        })
+    }
+
+    /// The new entries with their data.
+    pub fn whole_entries(&self) -> impl Iterator<Item = Bytes> {
+        self.entries_in_parts().map(|(_, front, data)| match data {
+            Some(data) => [&front[..], data].concat().into(),
+            None => front.clone(),
+        })
+    }
 }
 
 /// The first of these entries, and more while they fit one message. Whoever asks for entries may not know their sizes.
@@ -253,7 +272,7 @@ impl GroupLog {
         let dropped = entries_upto(change.start);
         self.entries.truncate(kept);
         self.entries.drain(..dropped.min(self.entries.len()));
-        self.entries.extend_from_slice(&change.entries);
+        self.entries.extend(change.whole_entries());
         self.start = change.start;
     }
 }

@@ -95,6 +95,6 @@ fn has_work(message: &GroupMessage) -> bool {
     };
     match message {
         GroupMessage::Raft(_, message) => matches!(&message.rpc, Rpc::Append(it) if it.entries.iter().any(has_data)),
-        other => matches!(other, GroupMessage::Calls(_)),
+        other => matches!(other, GroupMessage::Calls(_) | GroupMessage::FollowerCalls(..)),
     }
 }

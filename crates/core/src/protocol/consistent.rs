@@ -78,6 +78,8 @@ pub enum GroupMessage {
     Status(Status),
     /// Jobs for the leader to run.
     Calls(Vec<CallRequest>),
+    /// Like `Calls`, from a follower of the receiver. Needs [`RELEASE_0_6`](crate::base::features::RELEASE_0_6).
+    FollowerCalls(Vec<CallRequest>, Follower),
     /// The reply to `Calls`.
     Answers(Vec<(CallId, Answer)>),
     /// Nobody waits for this call any more.
@@ -100,6 +102,15 @@ pub enum GroupMessage {
     TimeReport(TimeReport),
     /// Like `Compared`, for a page that lacks something. Needs [`RELEASE_0_6`](crate::base::features::RELEASE_0_6).
     PulledWithLoss(u64, Pulled, Bytes, PageLoss),
+}
+
+/// A member, and the term that it was in when it sent its calls.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Follower {
+    pub member_id: MemberId,
+    /// See [`Header::era`].
+    pub era: u64,
+    pub term: u64,
 }
 
 /// What a page of a snapshot transfer lacks, because no voter has a good copy.
@@ -277,11 +288,32 @@ impl ConsistentMessage {
         match **message {
             GroupMessage::Raft(..) | GroupMessage::StatusRequest { .. } | GroupMessage::Status(_) => Urgency::Control,
             GroupMessage::Quiesce(..) | GroupMessage::TimeRequest | GroupMessage::TimeReport(_) => Urgency::Control,
-            GroupMessage::Calls(_) | GroupMessage::Answers(_) | GroupMessage::Cancel(_) => Urgency::Client,
+            GroupMessage::Calls(_) | GroupMessage::FollowerCalls(..) => Urgency::Client,
+            GroupMessage::Answers(_) | GroupMessage::Cancel(_) => Urgency::Client,
             GroupMessage::Pull(_) | GroupMessage::Pulled(..) => Urgency::Background,
             GroupMessage::Compare(..) | GroupMessage::Compared(..) | GroupMessage::PulledWithLoss(..) => {
                 Urgency::Background
             }
+        }
+    }
+
+    /// About how long its encoding is, if it has clients' data.
+    pub fn bytes_expected(&self) -> usize {
+        const ITEM_BYTES: usize = 48;
+        let Self::Group(_, message) = self else { return 0 };
+        let sum = |lengths: &mut dyn Iterator<Item = usize>| lengths.map(|length| ITEM_BYTES + length).sum();
+        match &**message {
+            GroupMessage::Raft(_, message) if let raft::Rpc::Append(append) = &message.rpc => {
+                sum(&mut append.entries.iter().map(raft::Entry::encoded_bytes))
+            }
+            GroupMessage::Calls(calls) | GroupMessage::FollowerCalls(calls, _) => {
+                sum(&mut calls.iter().map(|call| call.job.as_bytes().len()))
+            }
+            GroupMessage::Answers(answers) => sum(&mut answers.iter().map(|(_, answer)| match answer {
+                Answer::Done(replies) | Answer::TimedOut(replies) => replies.0.len(),
+                Answer::Redirected(_) => 0,
+            })),
+            _ => 0,
         }
     }
 }
@@ -289,6 +321,7 @@ impl ConsistentMessage {
 structs! {
     CallId { caller lane number }
     Replies { 0 }
+    Follower { member_id era term }
     PageLoss { names ranges }
     Position { term index }
     Header { era time held shared is_fit is_full }
@@ -324,6 +357,7 @@ enums! {
         12 TimeRequest {}
         13 TimeReport { 0 report }
         14 PulledWithLoss { 0 nonce 1 page 2 bits 3 lost }
+        15 FollowerCalls { 0 asks 1 follower }
     }
     Estimate { 1 Known { 0 time_ms } 2 Unknown {} 3 Pending {} }
     Answer { 1 Done { 0 replies } 2 TimedOut { 0 replies } 3 Redirected { 0 redirect } }
@@ -440,18 +474,25 @@ mod tests {
             at_most: 9,
         };
         let answers = vec![(call, Answer::Done(Replies("x".into())))];
+        let member_id = MemberId {
+            node: crate::base::id::NodeId(1),
+            number: 2,
+        };
+        let follower = Follower {
+            member_id,
+            era: 3,
+            term: 4,
+        };
         let of_groups = [
-            GroupMessage::Calls(vec![ask]),
+            GroupMessage::Calls(vec![ask.clone()]),
+            GroupMessage::FollowerCalls(vec![ask], follower),
             GroupMessage::Answers(answers),
             GroupMessage::Status(status),
             GroupMessage::Compared(7, page.clone(), "bits".into()),
             GroupMessage::Pulled(7, Some(page)),
             GroupMessage::Quiesce(1, Position { term: 2, index: 3 }),
             GroupMessage::TimeReport(TimeReport {
-                member_id: MemberId {
-                    node: crate::base::id::NodeId(1),
-                    number: 2,
-                },
+                member_id,
                 era: 3,
                 timeline: 4,
                 estimate: Estimate::Known(5),

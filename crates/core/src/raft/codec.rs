@@ -16,7 +16,10 @@ use crate::raft::{Ballot, Content, Entry, MemberId, Position, Start};
 
 const DATA: u8 = 0;
 const VOTERS: u8 = 1;
+/// The term and the kind of an entry.
+const FRONT_BYTES: usize = 9;
 const HARD_STATE_VERSION: u8 = 1;
+pub(crate) const MEMBER_ID_BYTES: usize = 12;
 
 /// A member's persistent state, apart from its entries.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -35,19 +38,39 @@ pub struct HardState {
 impl Entry {
     #[must_use]
     pub fn to_bytes(&self) -> Bytes {
-        let mut out = BytesMut::new();
+        let mut out = BytesMut::with_capacity(self.encoded_bytes());
         self.push(&mut out);
         out.freeze()
     }
 
+    /// The length of what [`Entry::to_bytes`] gives.
+    pub(crate) fn encoded_bytes(&self) -> usize {
+        FRONT_BYTES
+            + match &self.content {
+                Content::Data(data) => data.len(),
+                Content::Voters(voters) => MEMBER_ID_BYTES * voters.len(),
+            }
+    }
+
     /// Appends what [`Entry::to_bytes`] gives.
-    pub(crate) fn push(&self, out: &mut BytesMut) {
+    pub(crate) fn push(&self, out: &mut impl BufMut) {
+        self.push_front(out);
+        if let Content::Data(data) = &self.content {
+            out.put_slice(data);
+        }
+    }
+
+    /// What [`Entry::to_bytes`] gives before the data.
+    pub(crate) fn front(&self) -> Bytes {
+        let mut out = Vec::with_capacity(FRONT_BYTES);
+        self.push_front(&mut out);
+        out.into()
+    }
+
+    fn push_front(&self, out: &mut impl BufMut) {
         out.put_u64_le(self.term);
         match &self.content {
-            Content::Data(data) => {
-                out.put_u8(DATA);
-                out.put_slice(data);
-            }
+            Content::Data(_) => out.put_u8(DATA),
             Content::Voters(voters) => {
                 out.put_u8(VOTERS);
                 push_member_ids(voters, out);
@@ -58,7 +81,7 @@ impl Entry {
     /// Copies the output of [`Entry::to_bytes`] without its data.
     #[must_use]
     pub fn without_data(bytes: &[u8]) -> Bytes {
-        let outline = bytes.first_chunk::<9>().filter(|outline| outline[8] == DATA);
+        let outline = bytes.first_chunk::<FRONT_BYTES>().filter(|outline| outline[8] == DATA);
         Bytes::copy_from_slice(outline.map_or(bytes, |outline| outline))
     }
 
@@ -86,7 +109,7 @@ impl HardState {
             committed,
             start,
         } = self;
-        let mut out = BytesMut::new();
+        let mut out = BytesMut::with_capacity(128);
         out.put_u8(HARD_STATE_VERSION);
         push_member_ids(&[*member_id], &mut out);
         out.put_u64_le(ballot.term);

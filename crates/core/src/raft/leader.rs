@@ -22,6 +22,8 @@ pub(crate) struct Leadership {
     pub first: u64,
     began_at: Time,
     pub heartbeat: u64,
+    /// The last heartbeat that was sent to all members. One for reads may go to only some.
+    pub broadcast: u64,
     /// The last heartbeat that a majority has answered.
     confirmed: u64,
     /// The commit index at the last two timed heartbeats, the earlier first. A member that has reached the earlier one
@@ -108,6 +110,7 @@ impl Raft {
             first,
             began_at: now,
             heartbeat: 0,
+            broadcast: 0,
             confirmed: 0,
             levels: [first; 2],
             announced_bytes: 0,
@@ -184,14 +187,31 @@ impl Raft {
         self.leadership().is_ok_and(|leadership| leadership.successor.is_none()) && waiting < RAFT_UNCOMMITTED_BYTES_MAX
     }
 
-    /// ReadIndex: asks a majority whether this member still leads, once for all reads that have come by now.
-    pub fn read(&mut self, out: &mut Vec<Effect>) -> Result<Read, Refusal> {
+    /// ReadIndex: asks these members whether this one still leads, once for all reads that have come by now. If they
+    /// make no majority with it, all are asked.
+    pub fn read(&mut self, asked: &[MemberId], out: &mut Vec<Effect>) -> Result<Read, Refusal> {
         // Until the term's first entry is committed, the commit index may lag behind an earlier leader's.
         let index = self.leadership()?.first.max(self.commit);
-        self.broadcast_heartbeat(out);
+        if self.has_majority_with(asked) {
+            self.send_heartbeat(|member_id| asked.contains(&member_id), out);
+        } else {
+            self.broadcast_heartbeat(out);
+        }
         self.maybe_confirm_reads(out);
         let heartbeat = self.leadership()?.heartbeat;
         Ok(Read { heartbeat, index })
+    }
+
+    /// True if this member and those others are a majority of the voters.
+    pub(crate) fn has_majority_with(&self, others: &[MemberId]) -> bool {
+        let is_one = |member_id| member_id == self.member_id || others.contains(&member_id);
+        agreed(self.log.voters(), |member_id| is_one(member_id).into()) == 1
+    }
+
+    /// The followers that have answered this heartbeat, or a later one.
+    pub(crate) fn followers_at(&self, heartbeat: u64) -> impl Iterator<Item = MemberId> {
+        let peers = self.leadership().into_iter().flat_map(|leadership| &leadership.peers);
+        (peers.filter(move |peer| peer.heartbeat >= heartbeat)).map(|peer| peer.member_id)
     }
 
     fn leadership(&self) -> Result<&Leadership, Refusal> {
@@ -229,9 +249,18 @@ impl Raft {
     }
 
     pub(super) fn broadcast_heartbeat(&mut self, out: &mut Vec<Effect>) {
+        self.send_heartbeat(|_| true, out);
+    }
+
+    fn send_heartbeat(&mut self, is_asked: impl Fn(MemberId) -> bool, out: &mut Vec<Effect>) {
         if let Role::Leading(leadership) = &mut self.role {
             leadership.heartbeat += 1;
-            leadership.peers.iter_mut().for_each(|peer| peer.is_owed = true);
+            for peer in &mut leadership.peers {
+                peer.is_owed |= is_asked(peer.member_id);
+            }
+            if leadership.peers.iter().all(|peer| peer.is_owed) {
+                leadership.broadcast = leadership.heartbeat;
+            }
         }
         self.send_appends(out);
     }

@@ -30,7 +30,7 @@ use crate::base::mutants::{Mutant, active};
 use crate::base::random::Random;
 use crate::base::time::Time;
 pub use crate::raft::codec::HardState;
-pub(crate) use crate::raft::codec::{push_member_ids, read_member_id};
+pub(crate) use crate::raft::codec::{MEMBER_ID_BYTES, push_member_ids, read_member_id};
 use crate::raft::follower::Following;
 pub(crate) use crate::raft::lag::Lag;
 use crate::raft::leader::Leadership;

@@ -87,7 +87,7 @@ impl Timing {
         {
             let voter = self.voter_mut(peer.member_id);
             voter.entries.read(peer.matched, last, now);
-            voter.heartbeats.read(peer.heartbeat, leadership.heartbeat, now);
+            voter.heartbeats.read(peer.heartbeat, leadership.broadcast, now);
             if let Some((own_ms, its_ms)) = own_ms.zip(voter.entries.usual_ms()) {
                 voter.faster_since = is_slow(own_ms, its_ms, SLOW_LEADER).then(|| voter.faster_since.unwrap_or(now));
             }

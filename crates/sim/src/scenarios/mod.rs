@@ -41,6 +41,7 @@ mod pacing;
 mod programs;
 mod pubsub;
 mod read_only;
+mod reads;
 mod rebuilds;
 mod redis_port;
 mod relays;
@@ -217,6 +218,7 @@ scenarios! {
         a_list_is_renamed_during_the_first_split,
         a_renamed_list_is_written_while_it_moves,
         pipelined_readers_let_a_writer_through,
+        the_nodes_that_the_autoscaler_adds_get_work,
     ]
     idle_groups: [
         a_follower_of_an_idle_group_is_paused,
@@ -345,6 +347,12 @@ scenarios! {
     read_only: [
         a_node_that_has_not_heard_takes_no_write,
         an_available_bucket_is_closed_once_its_replicas_have_all_writes,
+    ]
+    reads: [
+        a_deposed_leader_keeps_one_of_four_followers,
+        a_followers_read_meets_a_corrupt_record,
+        a_followers_read_shows_nothing_uncommitted,
+        a_read_takes_one_round_trip_and_outlasts_a_silent_follower,
     ]
     rebuilds: [
         a_record_is_damaged_between_two_sources,

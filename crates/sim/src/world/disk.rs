@@ -182,7 +182,11 @@ impl Disk {
             StoreOp::Apply(apply) => return self.ask(token, records::commit_of(&apply)),
             StoreOp::MarkLost(keys) => (Entry::Writes(keys.into_iter().map(lost_write).collect()), false),
             StoreOp::PutMeta(meta) => (Entry::Meta(meta), true),
-            StoreOp::ChangeLog(change) => (Entry::Log(change), true),
+            StoreOp::ChangeLog(mut change) => {
+                change.entries = change.whole_entries().collect();
+                change.to_apply.clear();
+                (Entry::Log(change), true)
+            }
             StoreOp::Get { .. }
             | StoreOp::Scan { .. }
             | StoreOp::Summarize(_)

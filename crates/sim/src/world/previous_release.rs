@@ -35,7 +35,11 @@ impl World {
 fn is_new(message: &Message) -> bool {
     match message {
         Message::Consistent(ConsistentMessage::Group(_, message)) => {
-            tells_of_outages(message) || matches!(**message, GroupMessage::PulledWithLoss(..))
+            tells_of_outages(message)
+                || matches!(
+                    **message,
+                    GroupMessage::PulledWithLoss(..) | GroupMessage::FollowerCalls(..)
+                )
         }
         Message::Consistent(ConsistentMessage::Numbered(..) | ConsistentMessage::LastNumber(..)) => true,
         _ => false,

@@ -114,10 +114,9 @@ impl RaftLogs {
             if let Some(snapshot) = &change.snapshot {
                 written.push(store(batch, name_of(group, SNAPSHOT, 0), &[snapshot]));
             }
-            let mut to_apply = change.to_apply.iter().peekable();
-            for (number, entry) in (change.after + 1..).zip(&change.entries) {
-                let (name, extent) = store(batch, name_of(group, ENTRY, number), &[entry]);
-                let data = to_apply.next_if(|(index, _)| *index == number).map(|(_, data)| data);
+            for (number, front, data) in change.entries_in_parts() {
+                let parts = [&front[..], data.map_or(&[][..], |data| data)];
+                let (name, extent) = store(batch, name_of(group, ENTRY, number), &parts);
                 recent.on_stored(group, number, data, extent.at);
                 written.push((name, extent));
             }

@@ -41,7 +41,7 @@ pub fn data(changes: &[(u64, Option<&[u8]>)]) -> Bytes {
 
 /// Stores an entry, and drops the one a hundred before it.
 pub fn log(index: u64, data: &Bytes) -> StoreOp {
-    let content = Content::Data(data.clone());
+    let content = Content::Data(Bytes::new());
     StoreOp::ChangeLog(Box::new(LogChange {
         group: GROUP,
         start: index.saturating_sub(100),

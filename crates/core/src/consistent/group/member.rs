@@ -218,7 +218,9 @@ impl GroupMember {
 
     fn on_news(&mut self, news: Effect, site: &mut Site) {
         match (news, &mut self.service, self.raft_log.raft.leader()) {
-            (Effect::Confirmed(heartbeat), Some(service), _) => service.read_index.on_confirmed(heartbeat),
+            (Effect::Confirmed(heartbeat), Some(service), _) => {
+                (service.read_index).on_confirmed(heartbeat, &self.raft_log, site.now.time);
+            }
             (Effect::Replaced(member_id), ..) if self.member_ids.get(&member_id.node) != Some(&member_id) => {
                 self.member_ids.insert(member_id.node, member_id);
                 self.choose_members(site);

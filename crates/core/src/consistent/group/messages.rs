@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
+use crate::base::features;
 use crate::base::id::NodeId;
 use crate::base::limits::RAFT_APPEND_BYTES_MAX;
 use crate::consistent::calls::Leader;
@@ -11,30 +12,58 @@ use crate::consistent::group::BucketGroup;
 use crate::consistent::group::member::GroupMember;
 use crate::consistent::group_messages::send_about_group;
 use crate::consistent::pubsub::publish_from_job;
+use crate::consistent::reads::read_index::{as_follower_of, is_confirmed_by};
 use crate::consistent::snapshot_transfer::Page;
-use crate::protocol::consistent::{GroupMessage, Publication};
+use crate::protocol::consistent::{CallRequest, Follower, GroupMessage, Publication};
 use crate::site::Site;
 
 impl BucketGroup {
     pub(super) fn send_calls(&mut self, leader: Leader, site: &mut Site) {
+        let follower = match &self.member {
+            Some(member) if site.has_feature(features::RELEASE_0_6) => as_follower_of(leader.node, &member.raft_log),
+            _ => None,
+        };
+        let send = |requests, site: &mut Site| {
+            let message = match follower {
+                Some(follower) => GroupMessage::FollowerCalls(requests, follower),
+                None => GroupMessage::Calls(requests),
+            };
+            send_about_group(&[leader.node], self.id, message, site);
+        };
         let mut requests = Vec::new();
         let mut bytes = 0;
         self.calls.take_unsent(leader, site.now.time, |request| {
             bytes += request.job.as_bytes().len() as u64;
             requests.push(request);
             if bytes >= RAFT_APPEND_BYTES_MAX {
-                send_about_group(
-                    &[leader.node],
-                    self.id,
-                    GroupMessage::Calls(std::mem::take(&mut requests)),
-                    site,
-                );
+                send(std::mem::take(&mut requests), site);
                 bytes = 0;
             }
         });
         if !requests.is_empty() {
-            send_about_group(&[leader.node], self.id, GroupMessage::Calls(requests), site);
+            send(requests, site);
         }
+    }
+
+    /// Queues another node's calls. If this node does not serve, its status corrects the caller's belief.
+    fn on_calls(&mut self, from: NodeId, requests: Vec<CallRequest>, follower: Option<Follower>, site: &mut Site) {
+        let Some(GroupMember {
+            service: Some(service),
+            raft_log,
+            ..
+        }) = &mut self.member
+        else {
+            return self.send_status(from, false, site);
+        };
+        let is_confirmed = follower.is_some_and(|it| it.member_id.node == from && is_confirmed_by(&it, raft_log));
+        for request in requests {
+            service.take(from, request, is_confirmed, &raft_log.share, site);
+        }
+    }
+
+    fn send_status(&mut self, to: NodeId, is_needed: bool, site: &mut Site) {
+        let status = self.status(to, is_needed, site);
+        send_about_group(&[to], self.id, GroupMessage::Status(status), site);
     }
 
     pub(super) fn send_answers(&mut self, site: &mut Site) {
@@ -59,7 +88,6 @@ impl BucketGroup {
             for (node, answers) in by_node {
                 send_about_group(&[node], self.id, GroupMessage::Answers(answers), site);
             }
-            // This node's own clients come last, so that the other nodes can write to theirs meanwhile.
             for (call, answer) in own {
                 self.calls.on_answer(call, answer, self.majority, site);
             }
@@ -68,18 +96,8 @@ impl BucketGroup {
 
     pub(crate) fn on_group_message(&mut self, from: NodeId, message: GroupMessage, site: &mut Site) {
         match (message, &mut self.member) {
-            (
-                GroupMessage::Calls(requests),
-                Some(GroupMember {
-                    service: Some(service),
-                    raft_log,
-                    ..
-                }),
-            ) => {
-                requests
-                    .into_iter()
-                    .for_each(|request| service.take(from, request, &raft_log.share, site));
-            }
+            (GroupMessage::Calls(requests), _) => self.on_calls(from, requests, None, site),
+            (GroupMessage::FollowerCalls(requests, follower), _) => self.on_calls(from, requests, Some(follower), site),
             (
                 GroupMessage::Cancel(call),
                 Some(GroupMember {
@@ -91,11 +109,7 @@ impl BucketGroup {
                     self.calls.on_answer(call, answer, self.majority, site);
                 }
             }
-            // Calls come here only if this node does not serve. The status corrects the caller's belief.
-            (message @ (GroupMessage::StatusRequest { .. } | GroupMessage::Calls(_)), _) => {
-                let status = self.status(from, message == GroupMessage::StatusRequest { is_needed: true }, site);
-                send_about_group(&[from], self.id, GroupMessage::Status(status), site);
-            }
+            (GroupMessage::StatusRequest { is_needed }, _) => self.send_status(from, is_needed, site),
             (GroupMessage::Status(status), _) if status.member_id.is_none_or(|member_id| member_id.node == from) => {
                 self.on_status(from, status, site)
             }

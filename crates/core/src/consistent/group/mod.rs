@@ -311,7 +311,7 @@ impl BucketGroup {
         {
             service.renew_steps(groups);
             if let Some(leader) = leader.filter(|leader| leader.node == site.id) {
-                let take = |request| service.take(site.id, request, &raft_log.share, site);
+                let take = |request| service.take(site.id, request, false, &raft_log.share, site);
                 self.calls.take_unsent(leader, site.now.time, take);
             }
         }

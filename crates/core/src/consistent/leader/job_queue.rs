@@ -39,6 +39,7 @@ impl Queue {
         from: NodeId,
         request: CallRequest,
         table: Option<Arc<str>>,
+        is_confirmed: bool,
         share: &BudgetShare,
         site: &Site,
     ) {
@@ -57,6 +58,7 @@ impl Queue {
             ready_bytes: if is_own { 0 } else { weight(&request.job, &[]) },
             job: request.job,
             table: table.clone(),
+            is_confirmed,
             wait_ends: now.plus_ms(u64::from(request.wait_ms).min(WAIT_MS_MAX)),
             deadline: now.plus_ms(request.left_ms.into()),
             rank: Rank {
@@ -168,7 +170,9 @@ impl Queue {
         self.park(queued, vec![signal], until, share);
     }
 
-    fn park(&mut self, queued: QueuedCall, signals: Vec<Bytes>, until: Time, share: &BudgetShare) {
+    fn park(&mut self, mut queued: QueuedCall, signals: Vec<Bytes>, until: Time, share: &BudgetShare) {
+        // Another leader may take over while the call waits, and bring what it waits for.
+        queued.is_confirmed = false;
         if !self.is_open(&queued) {
             return;
         }

@@ -22,6 +22,8 @@ pub(crate) struct QueuedCall {
     pub table: Option<std::sync::Arc<str>>,
     /// A blocking job, such as `BLPOP`, waits for data until then.
     pub wait_ends: Time,
+    /// The call has proved that a majority was in the leader's term after it began (`reads/read_index.rs`).
+    pub is_confirmed: bool,
     /// The caller has given up by then, so the job must not begin later.
     pub(super) deadline: Time,
     pub(super) rank: Rank,

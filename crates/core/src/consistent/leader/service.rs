@@ -4,7 +4,7 @@
 //! Jobs run one at a time on the latest records, committed or not. The jobs between two ticks of the node (a *turn*)
 //! form a *round*. Its writes become one entry, and its answers are sent when that is committed. A round without writes
 //! waits until all earlier entries are committed and a majority has acknowledged a new heartbeat ([`ReadIndex`]).
-//! Either way a majority followed this leader after the jobs had run.
+//! Either way a majority followed this leader after the jobs had begun. A read whose call proves that joins no round.
 
 mod ending;
 mod prefetch;
@@ -97,6 +97,8 @@ struct Running {
     /// The job may prepare or end a transaction with a wide lock (on a range of slots), for which a transfer of
     /// leadership waits.
     may_end_wide_lock: bool,
+    /// The call [is confirmed](QueuedCall::is_confirmed), and all that the job can read is committed.
+    needs_no_round: bool,
 }
 
 #[derive(Debug)]
@@ -146,8 +148,9 @@ pub(crate) struct Service {
     prefetched: u64,
     /// The round to which jobs are being added.
     gathering: Round,
-    /// Provisional answers, which are sent without waiting for an entry or a heartbeat: their callers check them later.
-    provisional: Round,
+    /// Answers that wait for no entry or heartbeat: those of confirmed reads, and provisional ones, which their callers
+    /// check later.
+    immediate: Round,
     /// Closed rounds that wait for their entry or heartbeat, oldest first.
     rounds: VecDeque<Round>,
     /// The next entry is not proposed before then.
@@ -177,14 +180,21 @@ impl Service {
             looked_ahead: 0,
             prefetched: 0,
             gathering: Round::default(),
-            provisional: Round::default(),
+            immediate: Round::default(),
             rounds: VecDeque::new(),
             next_entry_at: Time(0),
         }
     }
 
     /// Queues a call. Another node's job is dropped if the group's language can't read it.
-    pub(crate) fn take(&mut self, from: NodeId, mut request: CallRequest, share: &BudgetShare, site: &Site) {
+    pub(crate) fn take(
+        &mut self,
+        from: NodeId,
+        mut request: CallRequest,
+        is_confirmed: bool,
+        share: &BudgetShare,
+        site: &Site,
+    ) {
         if from != site.id {
             let Some(job) = self.database.languages().check(request.job) else {
                 return;
@@ -198,7 +208,7 @@ impl Service {
             None if from != site.id && self.queue.has_work() => self.database.languages().table_of(&request.job),
             None => None,
         };
-        self.queue.push(from, request, table, share, site);
+        self.queue.push(from, request, table, is_confirmed, share, site);
     }
 
     /// The client of a blocking call has gone.
@@ -342,10 +352,14 @@ impl Service {
         true
     }
 
+    /// True if the round that is being gathered takes no further job.
+    fn is_full(&self) -> bool {
+        let gathered = (self.open_bytes() + self.gathering.bytes + self.immediate.bytes) as u64;
+        gathered >= RAFT_APPEND_BYTES_MAX || self.gathering.is_large
+    }
+
     fn may_begin(&self, raft_log: &RaftLog) -> bool {
-        let gathered = (self.open_bytes() + self.gathering.bytes + self.provisional.bytes) as u64;
-        let has_room = gathered < RAFT_APPEND_BYTES_MAX && !self.gathering.is_large;
-        has_room && (raft_log.stored() >= self.awaited || active(Mutant::ServesEarly))
+        !self.is_full() && (raft_log.stored() >= self.awaited || active(Mutant::ServesEarly))
     }
 
     /// True if a step of the sweep goes before the next client's job.
@@ -406,7 +420,13 @@ impl Service {
             None => self.database.begin_sweep(context),
         }
         let keys = queued.as_ref().map(|queued| self.database.later_keys(&queued.job));
+        let is_committed = self.open_bytes() == 0 && raft_log.raft.committed() == raft_log.raft.last().index;
+        let is_confirmed = queued.as_ref().is_some_and(|queued| queued.is_confirmed);
+        let awaits_round = self.filled_at.is_none() && self.database.group_slots().is_some();
         Some(Running {
+            needs_no_round: is_confirmed
+                && !awaits_round
+                && (is_committed || active(Mutant::ConfirmedReadShowsUncommitted)),
             ahead: self.prefetch_heads(&keys.unwrap_or_default()),
             has_told: false,
             loaded: None,
@@ -425,7 +445,14 @@ impl Service {
     fn has_round(&self, raft_log: &RaftLog) -> bool {
         let Round { answers, jobs, .. } = &self.gathering;
         let has_gathered = self.open_bytes() > 0 || !answers.is_empty() || !jobs.is_empty();
-        has_gathered && !self.is_writing() && self.rounds.len() < ROUNDS_MAX && raft_log.raft.may_propose()
+        has_gathered && !self.is_writing() && self.may_overlap() && raft_log.raft.may_propose()
+    }
+
+    /// A round costs each member a sync and two messages, however few jobs it has. So a smaller one does not follow on
+    /// the heels of a larger one, but goes on gathering until that is over.
+    fn may_overlap(&self) -> bool {
+        let is_no_smaller = |last: &Round| self.gathering.answers.len() >= last.answers.len() || self.is_full();
+        self.rounds.len() < ROUNDS_MAX && self.rounds.back().is_none_or(is_no_smaller)
     }
 
     /// Renews the allowance of steps for a new turn of the node. So many groups of this bucket share it.
@@ -436,6 +463,7 @@ impl Service {
     /// Ends the node's turn: closes the gathered round, and proposes its entry or sends its heartbeat.
     pub(crate) fn end_turn(&mut self, raft_log: &mut RaftLog, site: &mut Site) {
         self.look_ahead(site);
+        self.read_index.ask_all_if_late(raft_log, site);
         if !self.has_round(raft_log) || site.now.time < self.next_entry_at {
             return;
         }
@@ -456,7 +484,7 @@ impl Service {
             }
         } else {
             // No entry will prove that this member still led when the jobs ran, so a heartbeat must.
-            round.heartbeat = ReadIndex::send_heartbeat(raft_log, site);
+            round.heartbeat = self.read_index.send_heartbeat(raft_log, site);
         }
         // The expiry sweep goes before clients again once some of them have had their turn.
         self.has_swept &= round.answers.is_empty();
@@ -491,10 +519,13 @@ impl Service {
             });
         }
         let is_over = |round: &mut Round| round.is_over(raft_log, &self.read_index);
-        let round = if self.provisional.answers.is_empty() {
-            self.rounds.pop_front_if(is_over)?
-        } else {
-            std::mem::take(&mut self.provisional)
+        let round = match self.rounds.pop_front_if(is_over) {
+            Some(round) => round,
+            None if self.immediate.answers.is_empty() => return None,
+            None => {
+                self.has_swept = false;
+                std::mem::take(&mut self.immediate)
+            }
         };
         // In a later term, another entry may have been committed at the round's index.
         assert_eq!(
@@ -509,9 +540,9 @@ impl Service {
     /// When the service next needs a turn.
     pub(crate) fn due(&self, raft_log: &RaftLog, now: Time) -> Time {
         let may_run_job = self.running.is_none() && self.may_begin(raft_log) && self.may_write(raft_log);
-        // Jobs can be ready although steps are left: provisional answers may have filled the round, and have left
+        // Jobs can be ready although steps are left: immediate answers may have filled the round, and have left
         // since.
-        if self.steps_left == 0 || (may_run_job && self.queue.has_work()) {
+        let of_jobs = if self.steps_left == 0 || (may_run_job && self.queue.has_work()) {
             now
         } else if self.has_round(raft_log) {
             now.max(self.next_entry_at)
@@ -519,6 +550,7 @@ impl Service {
             self.queue.blocked.due()
         } else {
             Time::NEVER
-        }
+        };
+        of_jobs.min(self.read_index.due())
     }
 }

@@ -518,7 +518,7 @@ impl RaftLog {
             snapshot: holes,
             start: self.hard_state.start.at.index,
             after,
-            entries: entries.iter().map(Entry::to_bytes).collect(),
+            entries: entries.iter().map(Entry::front).collect(),
             to_apply: (after + 1..).zip(entries.iter()).filter_map(data_of).collect(),
         })));
         self.awaited.insert(token, awaited);

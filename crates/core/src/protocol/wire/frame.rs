@@ -7,11 +7,12 @@
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use prost::Message as _;
 
-use crate::base::cursor::crc32c;
+use crate::base::cursor::{SHARED_BYTES_MIN, crc32c, push_varint};
 use crate::base::limits::{FRAME_BYTES_MAX, GROUP_FRAME_BYTES_MAX};
-use crate::base::packed;
+use crate::base::packed::{self, Packed};
 use crate::cluster::handshake::{Hello, Reply};
-use crate::protocol::message::Envelope;
+use crate::protocol::consistent::ConsistentMessage;
+use crate::protocol::message::{Envelope, Message};
 use crate::protocol::relay::Relay;
 use crate::protocol::wire::{EncodeError, WireError, handshake, message, v1};
 
@@ -27,7 +28,7 @@ pub(crate) const HELLO_BYTES_MAX: usize = 4 << 10;
 /// its write waits.
 const COPIED_BYTES_MAX: usize = 16 << 10;
 /// A longer frame gets all its room at once, and some for the read that ends it. It is then not copied as it arrives.
-const LARGE_BYTES: usize = 1 << 20;
+const LARGE_BYTES: usize = SHARED_BYTES_MIN;
 
 /// What a frame holds.
 #[derive(Clone, PartialEq, Debug)]
@@ -47,8 +48,38 @@ pub enum Frame {
 /// # Errors
 /// [`EncodeError`]; nothing was appended.
 pub fn encode_frame(envelope: &Envelope, out: &mut BytesMut) -> Result<(), EncodeError> {
-    push_frame(&message::pack(envelope)?, out)
+    let Message::Consistent(consistent) = &envelope.message else {
+        return push_frame(&message::pack(envelope)?, out);
+    };
+    // Its entries and replies may have many megabytes, so it is packed in its place. The buffer is not copied.
+    let mut bytes = Vec::from(std::mem::take(out));
+    let pushed = push_consistent(&message::pack_header(envelope), consistent, &mut bytes);
+    *out = Bytes::from(bytes).into();
+    pushed
 }
+
+fn push_consistent(header: &v1::Packet, message: &ConsistentMessage, out: &mut Vec<u8>) -> Result<(), EncodeError> {
+    let start = out.len();
+    out.reserve(256 + message.bytes_expected());
+    push_front(header, out);
+    push_varint(out, v1::CONSISTENT_KEY);
+    let length_at = out.len();
+    out.extend_from_slice(&[0; 4]);
+    out.push(message::CONSISTENT_VERSION);
+    message.pack(out);
+    if out.len() - start > GROUP_FRAME_BYTES_MAX {
+        out.truncate(start);
+        return Err(EncodeError::TooLarge);
+    }
+    // Protocol Buffers allow a varint to have more bytes than it needs.
+    let length = out.len() - length_at - 4;
+    let varint = [length | 0x80, length >> 7 | 0x80, length >> 14 | 0x80, length >> 21].map(|bits| bits as u8);
+    out[length_at..][..4].copy_from_slice(&varint);
+    seal(&mut out[start..]);
+    Ok(())
+}
+
+const _: () = assert!(GROUP_FRAME_BYTES_MAX < 1 << 28, "a length fits a varint of four bytes");
 
 /// Appends a frame with a handshake.
 ///
@@ -88,19 +119,29 @@ fn push_bare(body: v1::Body, out: &mut BytesMut) -> Result<(), EncodeError> {
 }
 
 fn push_frame(packet: &v1::Packet, out: &mut BytesMut) -> Result<(), EncodeError> {
-    let length = 1 + packet.encoded_len();
-    if HEADER_BYTES + length > bytes_max_of(packet) {
+    let bytes = HEADER_BYTES + 1 + packet.encoded_len();
+    if bytes > bytes_max_of(packet) {
         return Err(EncodeError::TooLarge);
     }
-    out.reserve(HEADER_BYTES + length);
+    out.reserve(bytes);
     let start = out.len();
-    out.put_u32_le(length as u32);
-    out.put_u32_le(0);
-    out.put_u8(VERSION);
-    packet.encode(out).expect("a BytesMut grows");
-    let checksum = crc32c(&out[start + HEADER_BYTES..]);
-    out[start + 4..start + HEADER_BYTES].copy_from_slice(&checksum.to_le_bytes());
+    push_front(packet, out);
+    seal(&mut out[start..]);
     Ok(())
+}
+
+/// Appends room for the header, the version, and the packet.
+fn push_front(packet: &v1::Packet, out: &mut impl BufMut) {
+    out.put_bytes(0, HEADER_BYTES);
+    out.put_u8(VERSION);
+    packet.encode(out).expect("the buffer grows");
+}
+
+/// Fills in the header.
+fn seal(frame: &mut [u8]) {
+    let (mut header, rest) = frame.split_at_mut(HEADER_BYTES);
+    header.put_u32_le(rest.len() as u32);
+    header.put_u32_le(crc32c(rest));
 }
 
 fn bytes_max_of(packet: &v1::Packet) -> usize {

@@ -28,15 +28,26 @@ const WRITE_DONE: u32 = 1;
 const WRITE_DISK_FULL: u32 = 2;
 const WRITE_FAILED: u32 = 3;
 
+/// The version of the packed form of a consistent bucket's message.
+pub(super) const CONSISTENT_VERSION: u8 = 1;
+
 pub(super) fn pack(envelope: &Envelope) -> Result<v1::Packet, EncodeError> {
     Ok(v1::Packet {
+        body: Some(pack_message(&envelope.message)?),
+        ..pack_header(envelope)
+    })
+}
+
+/// The packet without its body.
+pub(super) fn pack_header(envelope: &Envelope) -> v1::Packet {
+    v1::Packet {
         epoch_number: envelope.epoch.number,
         epoch_hash: envelope.epoch.hash,
         hlc: envelope.hlc.0,
         wall_ms: envelope.wall.0,
         session: envelope.session,
-        body: Some(pack_message(&envelope.message)?),
-    })
+        body: None,
+    }
 }
 
 pub(super) fn unpack(packet: v1::Packet) -> Result<Frame, WireError> {
@@ -141,7 +152,9 @@ fn unpack_message(body: v1::Body) -> Result<Message, WireError> {
             Message::Raft(group, Box::new(message))
         }
         v1::Body::Cluster(packed) => Message::Cluster(cluster::unpack(*packed)?),
-        v1::Body::Consistent(bytes) => Message::Consistent(packed::from_bytes(1, &bytes).ok_or(WireError::Malformed)?),
+        v1::Body::Consistent(bytes) => {
+            Message::Consistent(packed::from_shared(CONSISTENT_VERSION, &bytes).ok_or(WireError::Malformed)?)
+        }
         v1::Body::Presence(bytes) if bytes.len() > client_registry::MESSAGE_BYTES_MAX => {
             return Err(WireError::Malformed);
         }
@@ -234,7 +247,7 @@ fn pack_message(message: &Message) -> Result<v1::Body, EncodeError> {
         Message::TombstoneGc(message) => v1::Body::TombstoneGc(Box::new(tombstone_gc::pack(message))),
         Message::Raft(group, message) => v1::Body::Raft(Box::new(raft::pack(*group, message))),
         Message::Cluster(message) => v1::Body::Cluster(Box::new(cluster::pack(message))),
-        Message::Consistent(message) => v1::Body::Consistent(packed::to_bytes(1, message)),
+        Message::Consistent(message) => v1::Body::Consistent(packed::to_bytes(CONSISTENT_VERSION, message)),
         Message::Presence(message) => v1::Body::Presence(packed::to_bytes(1, message)),
     })
 }

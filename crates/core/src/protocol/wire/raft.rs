@@ -2,12 +2,15 @@
 //! an index that no real log reaches is refused, so that its successor can't overflow.
 
 use bytes::{BufMut, Bytes, BytesMut};
+use prost::Message as _;
 
-use crate::base::cursor::{Cursor, Malformed};
+use crate::base::cursor::{Cursor, Malformed, push_varint};
 use crate::base::id::GroupId;
 use crate::base::packed::Packed;
 use crate::protocol::wire::{WireError, counted, lists, v1};
-use crate::raft::{Ack, Append, Election, Entry, Message, Position, Rpc, push_member_ids, read_member_id};
+use crate::raft::{
+    Ack, Append, Election, Entry, MEMBER_ID_BYTES, Message, Position, Rpc, push_member_ids, read_member_id,
+};
 
 /// `Rpc::RequestVote`.
 const ASK: u32 = 1;
@@ -24,7 +27,21 @@ const LEAD: u32 = 7;
 const OTHER_MEMBER_ID: u32 = 8;
 
 pub(super) fn pack(group: GroupId, message: &Message) -> v1::Raft {
-    let mut member_ids = BytesMut::new();
+    v1::Raft {
+        entry_list: push_entries(entries_in(message)),
+        ..pack_without_entries(group, message)
+    }
+}
+
+fn entries_in(message: &Message) -> &[Entry] {
+    match &message.rpc {
+        Rpc::Append(append) => &append.entries,
+        _ => &[],
+    }
+}
+
+fn pack_without_entries(group: GroupId, message: &Message) -> v1::Raft {
+    let mut member_ids = BytesMut::with_capacity(2 * MEMBER_ID_BYTES);
     push_member_ids(&[message.from, message.to], &mut member_ids);
     let mut packed = v1::Raft {
         group: group.0,
@@ -53,7 +70,6 @@ pub(super) fn pack(group: GroupId, message: &Message) -> v1::Raft {
             packed.index = append.commit;
             packed.heartbeat = append.heartbeat;
             packed.needed_after = Some(append.keep_after);
-            packed.entry_list = push_entries(&append.entries);
         }
         Rpc::Ack(ack) => {
             packed.kind = ACK;
@@ -137,15 +153,20 @@ fn unpack_election(code: u32) -> Result<Election, WireError> {
 
 /// Entries as a list.
 pub(super) fn push_entries(entries: &[Entry]) -> Bytes {
-    let mut out = BytesMut::new();
-    for entry in entries {
-        out.put_u32_le(0);
-        let start = out.len();
-        entry.push(&mut out);
-        let length = (out.len() - start) as u32;
-        out[start - size_of::<u32>()..start].copy_from_slice(&length.to_le_bytes());
-    }
+    let mut out = BytesMut::with_capacity(list_bytes(entries));
+    push_list(entries, &mut out);
     out.freeze()
+}
+
+fn list_bytes(entries: &[Entry]) -> usize {
+    entries.iter().map(|entry| 4 + entry.encoded_bytes()).sum()
+}
+
+fn push_list(entries: &[Entry], out: &mut impl BufMut) {
+    for entry in entries {
+        out.put_u32_le(entry.encoded_bytes() as u32);
+        entry.push(out);
+    }
 }
 
 /// Reads such a list. Data are slices of the frame.
@@ -156,16 +177,28 @@ pub(super) fn entries(list: &Bytes) -> Result<Vec<Entry>, WireError> {
         .collect()
 }
 
-/// For embedding in other values. What is read shares no memory with the frame, since entries are kept for long.
+/// For embedding in other values: the prost message after its length. Entries are its last field, and are copied once.
 impl Packed for Message {
     fn pack(&self, out: &mut Vec<u8>) {
-        let packed = pack(GroupId::default(), self);
-        prost::Message::encode_length_delimited(&packed, out).expect("a vector grows");
+        let front = pack_without_entries(GroupId::default(), self);
+        let entries = entries_in(self);
+        let bytes = list_bytes(entries);
+        let field_bytes = if bytes == 0 {
+            0
+        } else {
+            1 + prost::length_delimiter_len(bytes) + bytes
+        };
+        push_varint(out, (front.encoded_len() + field_bytes) as u64);
+        front.encode(out).expect("a vector grows");
+        if bytes > 0 {
+            out.push(v1::ENTRY_LIST_KEY);
+            push_varint(out, bytes as u64);
+            push_list(entries, out);
+        }
     }
 
     fn unpack(from: &mut Cursor<'_>) -> Result<Self, Malformed> {
-        let length = from.count(1)?;
-        let packed = prost::Message::decode(from.take(length)?).map_err(|_| Malformed)?;
+        let packed = v1::Raft::decode(from.bytes()?).map_err(|_| Malformed)?;
         unpack(&packed).map(|(_, message)| message).map_err(|_| Malformed)
     }
 }

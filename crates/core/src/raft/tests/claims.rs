@@ -74,7 +74,7 @@ fn advance(raft: &mut Raft, random: &mut Random, saves: &mut u64) {
     match random.below(8) {
         0 => raft.on_time(now, out),
         1 => drop(raft.propose(Bytes::new(), out)),
-        2 => drop(raft.read(out)),
+        2 => drop(raft.read(&[], out)),
         3 => drop(raft.trim(any_number(random)).clone()),
         4 => {
             let voters = vec![any_member_id(random), member_id(0)];

@@ -54,7 +54,7 @@ pub(crate) fn an_entry_of_an_old_term_is_not_committed_by_counting() {
     };
     world.talk_of(&[0, 1, 2], |message| !is_new(message));
     // A heartbeat shows who lacks what.
-    world.act(0, |raft, _, out| raft.read(out)).expect("it leads");
+    world.act(0, |raft, _, out| raft.read(&[], out)).expect("it leads");
     world.talk_of(&[0, 1, 2], |message| !is_new(message));
     assert_eq!(world.leader(), Some(0));
     assert_eq!(
@@ -134,9 +134,9 @@ fn a_leader_that_was_cut_off_answers_no_read() {
     world.talk(&ALL);
     assert_eq!(world.reads_done, 1);
     // The answer to an earlier heartbeat says nothing about what has happened since.
-    world.act(0, |raft, _, out| raft.read(out)).expect("it leads");
+    world.act(0, |raft, _, out| raft.read(&[], out)).expect("it leads");
     world.talk_of(&ALL, is_append);
-    world.act(0, |raft, _, out| raft.read(out)).expect("it leads");
+    world.act(0, |raft, _, out| raft.read(&[], out)).expect("it leads");
     let heartbeats = std::mem::take(&mut world.sent);
     heartbeats.into_iter().for_each(|message| world.deliver(message));
     let old_answers = std::mem::take(&mut world.sent);
@@ -166,7 +166,7 @@ fn a_read_at_a_new_leader_waits_for_the_first_entry_of_its_term() {
     assert_eq!(commits(&world), [3, 2, 2]);
     world.stand(1);
     world.talk_of(&[1, 2], |message| !is_append(message));
-    let read = world.act(1, |raft, _, out| raft.read(out)).expect("it leads");
+    let read = world.act(1, |raft, _, out| raft.read(&[], out)).expect("it leads");
     assert!(read.index >= 3, "{read:?}");
 }
 

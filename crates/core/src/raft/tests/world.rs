@@ -253,7 +253,7 @@ impl World {
     pub(crate) fn read(&mut self, node: usize) {
         let before = self.truth.len() as u64;
         let mut effects = Vec::new();
-        let read = self.host(node).raft.read(&mut effects);
+        let read = self.host(node).raft.read(&[], &mut effects);
         if let Ok(read) = read {
             self.host(node).reads.push((read, before));
         }

@@ -70,7 +70,8 @@ pub async fn end_each(engine: &RefCell<Engine>, clock: Clock) {
             yield_now().await;
             continue;
         }
-        if timer.deadline() != due.into() {
+        // Moving the timer forward takes a system call, so it is not moved back: it merely ends an empty burst.
+        if timer.is_elapsed() || timer.deadline() > due.into() {
             timer.as_mut().reset(due.into());
         }
         tokio::select! {

@@ -149,9 +149,10 @@ impl Engine {
     /// input.
     pub fn begin_turn(&mut self) {
         self.now = self.clock.now();
-        // Many tasks may run before the one that ends the burst, so a long burst's commits are written now.
+        // Many tasks may run before the one that ends the burst, so a long burst's commits and messages go out now.
         if self.burst.is_long(self.now.time) {
             self.store.write_out();
+            self.links.write_out();
         }
         self.pubsub.begin_turn();
         if self.now.time >= self.budget_at {
@@ -531,12 +532,7 @@ impl Engine {
     }
 
     fn ask_store(&mut self, token: Token, op: StoreOp) {
-        // A Raft group batches its entries itself, so they are submitted at once.
-        let reply = if matches!(op, StoreOp::ChangeLog(_)) {
-            self.store.submit(token, op)
-        } else {
-            self.store.gather(token, op)
-        };
+        let reply = self.store.gather(token, op);
         self.answered_at_once.extend(reply.map(|reply| (token, reply)));
     }
 
@@ -569,10 +565,6 @@ impl Engine {
                 let attempt = envelope.message.attempt();
                 self.unsent.extend(op.map(|op| Input::Unsent { node, op, attempt }));
             }
-        }
-        // A Raft group batches its messages itself, so they are sent at once.
-        if matches!(envelope.message, Message::Consistent(_)) {
-            self.links.write_out();
         }
     }
 

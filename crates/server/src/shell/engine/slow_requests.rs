@@ -18,6 +18,8 @@ use crate::shell::shared::SharedState;
 
 /// The most names that `command` has for a pipeline or a transaction.
 const NAMES_MAX: usize = 8;
+/// The names are those of its first commands, so that a long one does not hold up the node once more.
+const SEARCHED_MAX: usize = 10_000;
 
 /// Logs and keeps a request that took longer than `slow_ms`.
 pub fn record(shared: &SharedState, request: RequestId, waiting: &Waiting, took_ms: u64, outcome: &Outcome) {
@@ -85,7 +87,7 @@ fn command_of(job: &Job) -> Option<String> {
         return torc_dynamodb::operation_of(job).map(String::from);
     }
     let mut names = Vec::new();
-    for spec in job.names().filter_map(torc_redis::find) {
+    for spec in job.names().take(SEARCHED_MAX).filter_map(torc_redis::find) {
         if !names.contains(&spec.name) {
             names.push(spec.name);
         }

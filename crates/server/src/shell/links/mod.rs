@@ -263,16 +263,20 @@ impl Links {
     pub fn send(&mut self, to: &[NodeId], envelope: &Envelope) -> SmallVec<NodeId, 3> {
         let mut refused = SmallVec::new();
         self.scratch.clear();
-        if let Err(error) = encode_frame(envelope, &mut self.scratch) {
+        let unencoded_bytes = self.unencoded_bytes(to, &envelope.message);
+        if unencoded_bytes.is_none()
+            && let Err(error) = encode_frame(envelope, &mut self.scratch)
+        {
             tracing::error!(%error, "a message could not be sent");
             return SmallVec::from(to);
         }
+        let bytes = unencoded_bytes.unwrap_or(self.scratch.len());
         let urgency = envelope.message.urgency();
         for node in to {
             if self.is_lost(*node) {
                 continue;
             }
-            let bytes_max = bytes_max(&envelope.message, self.scratch.len(), self.usable_bytes(*node));
+            let bytes_max = bytes_max(&envelope.message, bytes, self.usable_bytes(*node));
             let Some(link) = self.links.get_mut(node) else { continue };
             // A connection that was given up stays registered until its task has noticed.
             let Some(outgoing) = link.outgoing.as_ref().filter(|outgoing| !outgoing.is_given_up()) else {
@@ -284,9 +288,9 @@ impl Links {
             // counted at all.
             let queued = outgoing.len() - outgoing.large_bytes();
             let is_large = matches!(envelope.message, Message::Consistent(_))
-                && self.scratch.len() > LARGE_FRAME_BYTES
+                && bytes > LARGE_FRAME_BYTES
                 && outgoing.large_bytes() == 0;
-            let added = if is_large { 0 } else { self.scratch.len() };
+            let added = if is_large { 0 } else { bytes };
             if outgoing.len() > 0 && bytes_max.is_some_and(|bytes_max| queued + added > bytes_max) {
                 link.stats.refused += 1;
                 refused.push(*node);
@@ -296,8 +300,10 @@ impl Links {
                 self.gathered.push(Rc::clone(outgoing));
             }
             link.stats.messages += 1;
-            link.stats.bytes += self.scratch.len() as u64;
-            if let Some((least, most)) = self.faults.delay_ms {
+            link.stats.bytes += bytes as u64;
+            if unencoded_bytes.is_some() {
+                outgoing.push_unencoded(envelope.clone(), bytes);
+            } else if let Some((least, most)) = self.faults.delay_ms {
                 let delay = Duration::from_millis(least + self.random.below(most.saturating_sub(least) + 1));
                 outgoing.push_after(delay, self.scratch.clone(), urgency);
             } else if is_large {
@@ -322,6 +328,17 @@ impl Links {
             self.scratch = BytesMut::new();
         }
         refused
+    }
+
+    /// The expected length of a large message, if all these nodes' queues can take it before it is encoded.
+    fn unencoded_bytes(&self, to: &[NodeId], message: &Message) -> Option<usize> {
+        let Message::Consistent(message) = message else {
+            return None;
+        };
+        let mut queues = to.iter().filter_map(|node| self.links.get(node)?.outgoing.as_ref());
+        let bytes = message.bytes_expected();
+        (bytes > LARGE_FRAME_BYTES && self.faults.delay_ms.is_none() && queues.all(|queue| queue.large_bytes() == 0))
+            .then_some(bytes)
     }
 
     /// Sends a frame that is no message of the core, at background urgency. False if there is no connection, or its

@@ -10,6 +10,7 @@ use tokio::sync::Notify;
 use torc_core::base::time::Time;
 use torc_core::protocol::message::{Envelope, Urgency};
 use torc_core::protocol::wire::chunks::{CHUNK_BYTES_MAX, SendWindow, encode_acknowledgement, encode_chunk};
+use torc_core::protocol::wire::encode_frame;
 
 /// The most bytes in one write, unless a single frame is longer. A more urgent message waits for no more than this.
 const SEGMENT_BYTES: usize = 128 << 10;
@@ -54,6 +55,8 @@ pub struct Outgoing {
     lanes: RefCell<[Lane; Urgency::COUNT]>,
     /// The length of the frame that [`Self::push_large`] has queued, while it waits.
     large_bytes: Cell<usize>,
+    /// The large message that is yet to be encoded, and the index of its segment in its lane.
+    unencoded: RefCell<Option<(Envelope, usize)>>,
     /// A buffer that was written, for the next segment.
     spare: RefCell<Option<BytesMut>>,
     written: Notify,
@@ -73,6 +76,7 @@ impl Outgoing {
     /// come.
     pub async fn next(&self) -> Option<BytesMut> {
         loop {
+            self.encode_large().await;
             let next = self.take_acknowledgement().or_else(|| self.take());
             let is_over = match self.end.get() {
                 End::Open => false,
@@ -84,6 +88,26 @@ impl Outgoing {
             }
             self.written.notified().await;
         }
+    }
+
+    /// Encodes what [`Self::push_unencoded`] has queued. No segment is taken until then, so its index still holds.
+    async fn encode_large(&self) {
+        let Some((envelope, at)) = self.unencoded.take() else {
+            return;
+        };
+        let urgency = envelope.message.urgency();
+        let encoding = tokio::task::spawn_blocking(move || {
+            let mut frame = BytesMut::new();
+            if let Err(error) = encode_frame(&envelope, &mut frame) {
+                tracing::error!(%error, "a message could not be sent");
+            }
+            frame
+        });
+        let frame = encoding.await.unwrap_or_default();
+        let lane = &mut self.lanes.borrow_mut()[urgency as usize];
+        lane.bytes = lane.bytes - self.large_bytes.replace(frame.len()) + frame.len();
+        lane.segments.insert(at, frame);
+        lane.segments.retain(|segment| !segment.is_empty());
     }
 
     /// Gives back a buffer that was written, so that it is used again.
@@ -265,6 +289,17 @@ impl Outgoing {
         lane.bytes += frame.len();
         self.large_bytes.set(frame.len());
         lane.segments.push_back(frame);
+    }
+
+    /// Like [`Self::push_large`], for a message of about so many bytes. Another thread encodes it, since that may take
+    /// tens of milliseconds.
+    pub fn push_unencoded(&self, envelope: Envelope, bytes: usize) {
+        let lane = &mut self.lanes.borrow_mut()[envelope.message.urgency() as usize];
+        lane.bytes += bytes;
+        self.large_bytes.set(bytes);
+        self.unencoded.replace(Some((envelope, lane.segments.len())));
+        // Later frames must not join an earlier segment.
+        lane.segments.push_back(BytesMut::new());
     }
 
     /// The length of the queued large frame; 0 if there is none.

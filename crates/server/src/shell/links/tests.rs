@@ -1,7 +1,7 @@
 //! Tests of peer links: which messages are queued, postponed and refused.
 
 use bytes::Bytes;
-use torc_core::base::id::{BucketId, Epoch};
+use torc_core::base::id::{BucketId, Epoch, GroupId};
 use torc_core::base::time::{Hlc, Wall};
 use torc_core::cluster::ring::RingEpoch;
 use torc_core::model::keyspace::UpdateReply;
@@ -9,7 +9,9 @@ use torc_core::model::outcome::{Answered, Outcome};
 use torc_core::model::read::ReadWant;
 use torc_core::model::storage::Range;
 use torc_core::protocol::comparison::{Compare, CompareReply};
+use torc_core::protocol::consistent::{Answer, ConsistentMessage, GroupMessage};
 use torc_core::protocol::message::{ForwardReply, Read, ReadAnswer, ReadReply};
+use torc_txn::{CallId, Replies};
 
 use super::outgoing::tests::drain;
 use super::without_answer;
@@ -216,4 +218,25 @@ fn long_outcomes_of_forwarded_commands_leave_room_for_what_nodes_say_of_themselv
         );
     }
     assert!(!outgoing.is_given_up());
+}
+
+#[tokio::test]
+async fn a_large_message_keeps_its_place_while_another_thread_encodes_it() {
+    let (mut links, peer, outgoing) = linked();
+    let reply = |bytes| {
+        let answers = vec![(CallId::default(), Answer::Done(Replies(vec![7; bytes].into())))];
+        let message = ConsistentMessage::Group(GroupId(1), Box::new(GroupMessage::Answers(answers)));
+        envelope(Message::Consistent(message))
+    };
+    let mut expected = BytesMut::new();
+    for sent in [1, LARGE_FRAME_BYTES, 2].map(reply) {
+        assert!(links.send(&[peer], &sent).is_empty());
+        encode_frame(&sent, &mut expected).expect("it fits");
+    }
+    outgoing.finish();
+    let mut written = BytesMut::new();
+    while let Some(bytes) = outgoing.next().await {
+        written.extend_from_slice(&bytes);
+    }
+    assert!(written == expected && outgoing.large_bytes() == 0);
 }

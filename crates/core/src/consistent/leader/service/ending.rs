@@ -51,11 +51,14 @@ impl Service {
         if !keys.is_empty() && running.queued.is_some() {
             site.census.sample_keys(self.bucket, keys);
         }
-        self.end(running.queued, done, share, site.now.time);
+        let has_effects = !done.writes.is_empty() || !done.published.is_empty() || !done.jobs.is_empty();
+        let is_confirmed_read = running.needs_no_round && !has_effects && self.open_bytes() == 0;
+        let is_immediate = done.is_provisional || is_confirmed_read;
+        self.end(running.queued, done, is_immediate, share, site.now.time);
         self.gathering.may_end_wide_lock |= running.may_end_wide_lock && !self.gathering.answers.is_empty();
     }
 
-    fn end(&mut self, queued: Option<QueuedCall>, done: Done, share: &BudgetShare, now: Time) {
+    fn end(&mut self, queued: Option<QueuedCall>, done: Done, is_immediate: bool, share: &BudgetShare, now: Time) {
         let is_dropped = (active(Mutant::RefusalUnlogged) && done.writes.len() == 1)
             || (active(Mutant::ExpiryUnlogged) && queued.as_ref().is_some_and(|queued| !queued.job.may_write()));
         if !is_dropped {
@@ -92,8 +95,8 @@ impl Service {
             Ending::Redirected(redirect) => Answer::Redirected(redirect),
             Ending::Stale | Ending::Swept { .. } => return self.queue.close(queued.call),
         };
-        let round = if done.is_provisional {
-            &mut self.provisional
+        let round = if is_immediate {
+            &mut self.immediate
         } else {
             &mut self.gathering
         };

@@ -63,9 +63,14 @@ impl Service {
         };
         match given {
             Some(given) => self.set_state(State::Ready(given)),
-            // If the record is damaged and other members have it, this leader's term ends before the client sees the
-            // error.
-            None => self.database.abort(Error::Unreadable),
+            // If the record is damaged and other members have it, this leader's term ends while the error waits for
+            // its round.
+            None => {
+                if let Some(running) = &mut self.running {
+                    running.needs_no_round &= active(Mutant::ConfirmedReadShowsDamage);
+                }
+                self.database.abort(Error::Unreadable);
+            }
         }
     }
 

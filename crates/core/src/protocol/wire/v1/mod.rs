@@ -384,3 +384,7 @@ pub(super) struct TombstoneGc {
     #[prost(bytes = "bytes", tag = "11")]
     pub(super) actor_epoch_list: Bytes,
 }
+
+/// What precedes the length of [`Body::Consistent`], and that of [`Raft::entry_list`]: the tag, and the type of bytes.
+pub(super) const CONSISTENT_KEY: u64 = 27 << 3 | 2;
+pub(super) const ENTRY_LIST_KEY: u8 = 12 << 3 | 2;
