@@ -119,7 +119,7 @@ fn run(prefix: &str, mut writer: Http, mut reader: Http, shared: &Shared) -> Wri
 /// Calls `write` 1,000 times, one after the other, so that each makes one entry of a consistent bucket's logs. Returns
 /// each node's share of these entries as their leader, in percent.
 pub fn shares_of_writes(mut nodes: Vec<Http>, bucket: &str, write: impl FnMut(u64)) -> Vec<u64> {
-    let series = format!("torc_raft_proposals{{bucket=\"{bucket}\"");
+    let series = format!("torc_raft_proposals_total{{bucket=\"{bucket}\"");
     let proposals = |http: &mut Http| -> u64 {
         let metrics = http.send("GET", "/metrics", &[], b"").expect("an answer").text();
         let lines = metrics.lines().filter(|line| line.starts_with(&series));
