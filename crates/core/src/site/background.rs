@@ -279,6 +279,18 @@ impl Background {
         }
     }
 
+    /// The pause of tombstone GC after a page without garbage. After a start it reads all records, which pushes those
+    /// of clients out of the page cache. So while the node has clients and knows of no garbage, it keeps to its floor.
+    pub(crate) fn microseconds_for_vain_scan(&self, bytes: u64, now: Time) -> u64 {
+        let has_time = self.controller.has_clients(now) && self.backlog(Work::TombstoneGc, now).records == 0;
+        microseconds_at(
+            self.tombstone_gc
+                .rate()
+                .min(if has_time { GC_FLOOR } else { BUDGET_MAX }),
+            bytes,
+        )
+    }
+
     /// The least rate of transfers, in bytes a second.
     #[must_use]
     pub(crate) fn transfers_floor(&self) -> u64 {

@@ -132,6 +132,43 @@ fn live_keys_are_not_scanned_until_some_are_expected_to_have_died() {
 }
 
 #[test]
+fn the_first_walk_keeps_to_its_floor_beside_clients_until_it_meets_garbage() {
+    let seconds_of_walk = |has_clients: bool, ttl: Ttl| {
+        let mut cluster = Cluster::with_partitions(1, 1);
+        let node = cluster.names[0];
+        cluster
+            .nodes
+            .values_mut()
+            .for_each(|node| node.set_gc_grace_ms(GRACE_MS));
+        cluster.control(node, Work::TombstoneGc, PAUSE);
+        let value = Value::plain(vec![7; 256 << 10].into());
+        for number in 0..64 {
+            let put = Command::Put(Put {
+                target: target(REDIS, &format!("k{number}")),
+                action: PutAction::Value(value.clone(), ttl),
+                context: PutContext::Blind,
+                request: None,
+                options: Options::default(),
+            });
+            cluster.ask(node, put);
+        }
+        cluster.run_for_ms(61_000);
+        cluster.control(node, Work::TombstoneGc, RESUME);
+        let began = cluster.now.time;
+        while walks(&cluster) == 0 {
+            if has_clients {
+                cluster.get(node, DEFAULT, "other");
+            }
+            cluster.run_for_ms(50);
+        }
+        began.ms_until(cluster.now.time) / 1_000
+    };
+    assert!(seconds_of_walk(true, Ttl::Never) >= 3, "16 MiB take 4 s at the floor");
+    assert!(seconds_of_walk(false, Ttl::Never) < 2);
+    assert!(seconds_of_walk(true, Ttl::AfterMs(1_000)) < 2);
+}
+
+#[test]
 fn the_fields_of_a_hash_that_a_string_has_replaced_are_collected() {
     let mut cluster = walked(3);
     write_hash(&mut cluster, "k");

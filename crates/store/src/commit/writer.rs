@@ -40,6 +40,8 @@ const START_BYTES: usize = 128 << 10;
 /// How far ahead a new file is filled with zeros. A sync that extends a file waits for the disk a second time, for
 /// block allocation; one that overwrites zeros does not, as in PostgreSQL (`wal_init_zero`).
 const ZEROS_BYTES: u64 = 512 << 10;
+/// No zeros follow a batch of this size: to write as many bytes twice costs more than the second wait.
+const LARGE_BATCH_BYTES: usize = 128 << 10;
 const PAGE_BYTES: u64 = 4 << 10;
 static ZEROS: [u8; ZEROS_BYTES as usize] = [0; ZEROS_BYTES as usize];
 
@@ -166,7 +168,9 @@ impl Writer {
         if batch.ends_segment {
             let _ = self.try_to(Self::begin_segment);
         }
-        self.preallocate();
+        if batch.bytes.len() < LARGE_BATCH_BYTES {
+            self.preallocate();
+        }
         *lock(&self.shared.batch_since) = None;
     }
 

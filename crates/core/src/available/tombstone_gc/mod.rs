@@ -248,9 +248,13 @@ impl TombstoneGc {
         }
         if let StoreReply::Page(page) = reply {
             let bytes = page.records.iter().map(|(key, record)| bytes_in(key, record)).sum();
-            let pause_us = site.background.tombstone_gc.microseconds_for(bytes);
-            self.walk.wait(Time(site.now.time.0.saturating_add(pause_us)));
             let finds = scan.on_page(&page, copies, site);
+            let pause_us = if finds.has_garbage || self.runs.is_going() {
+                site.background.tombstone_gc.microseconds_for(bytes)
+            } else {
+                site.background.microseconds_for_vain_scan(bytes, site.now.time)
+            };
+            self.walk.wait(Time(site.now.time.0.saturating_add(pause_us)));
             self.lead.has_left_young |= finds.has_young;
             self.add(&scan, Kind::Aged, finds.aged, copies, site);
             self.add(&scan, Kind::Listed, finds.listed, copies, site);

@@ -36,6 +36,8 @@ pub(super) struct Finds {
     pub long: Vec<Candidate>,
     /// A dead record was left because it is too young.
     pub has_young: bool,
+    /// The page has an aged or a listed record.
+    pub has_garbage: bool,
 }
 
 enum Verdict {
@@ -155,6 +157,7 @@ impl Scan {
             bytes,
             idle,
         };
+        finds.has_garbage |= matches!(verdict, Verdict::Aged | Verdict::Listed);
         match verdict {
             Verdict::Aged => {
                 self.must_rest |= key.is_field() || site.is_erased_first(key, record);

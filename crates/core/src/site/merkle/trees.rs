@@ -295,6 +295,9 @@ impl Trees {
         if !is_durable {
             return;
         }
+        // The leaves are scattered over megabytes. In a loop this short, the processor fetches many at once.
+        let trees = Vec::from_iter((deltas.iter()).filter_map(|it| Some((self.counted.get(&it.id)?, it.leaf))));
+        std::hint::black_box(trees.iter().fold(0, |all, (tree, leaf)| all ^ tree.leaf(*leaf)));
         for delta in deltas {
             let bucket = delta.key.bucket();
             let is_dropped = self.group(bucket) != Some(delta.id.group);

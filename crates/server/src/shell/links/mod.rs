@@ -272,7 +272,7 @@ impl Links {
         }
         let bytes = unencoded_bytes.unwrap_or(self.scratch.len());
         let urgency = envelope.message.urgency();
-        for node in to {
+        for (at, node) in to.iter().enumerate() {
             if self.is_lost(*node) {
                 continue;
             }
@@ -312,9 +312,12 @@ impl Links {
                     _ => self.scratch.clone(),
                 };
                 outgoing.push_large(frame, urgency);
-            } else if outgoing.push(&self.scratch, urgency) - outgoing.large_bytes() > self.queue_bytes_max
-                && queued > 0
-            {
+            } else if at + 1 == to.len() {
+                outgoing.push_buffer(&mut self.scratch, urgency);
+            } else {
+                outgoing.push(&self.scratch, urgency);
+            }
+            if queued > 0 && !is_large && outgoing.len() - outgoing.large_bytes() > self.queue_bytes_max {
                 tracing::warn!(
                     peer = node.0,
                     limit_bytes = self.queue_bytes_max,

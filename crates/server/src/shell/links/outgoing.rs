@@ -265,21 +265,34 @@ impl Outgoing {
         });
     }
 
-    /// Queues a frame for [`Self::write_out`], and returns the bytes now queued.
-    pub fn push(&self, frame: &[u8], urgency: Urgency) -> usize {
-        let mut lanes = self.lanes.borrow_mut();
-        let lane = &mut lanes[urgency as usize];
+    /// Queues a frame for [`Self::write_out`].
+    pub fn push(&self, frame: &[u8], urgency: Urgency) {
+        let lane = &mut self.lanes.borrow_mut()[urgency as usize];
         match lane.segments.back_mut() {
             Some(last) if last.len() < SEGMENT_BYTES => last.extend_from_slice(frame),
             Some(_) | None => {
-                let mut segment = self.spare.borrow_mut().take().unwrap_or_default();
+                let mut segment = self.spare.take().unwrap_or_default();
+                // After a full segment, another is likely to fill, and would be copied each time that it grows.
+                if !lane.segments.is_empty() {
+                    segment.reserve(SEGMENT_BYTES + frame.len());
+                }
                 segment.extend_from_slice(frame);
                 lane.segments.push_back(segment);
             }
         }
         lane.bytes += frame.len();
-        drop(lanes);
-        self.len()
+    }
+
+    /// Like [`Self::push`], but a frame that begins a segment is not copied: the caller gets another buffer for it.
+    pub fn push_buffer(&self, frame: &mut BytesMut, urgency: Urgency) {
+        let lane = &mut self.lanes.borrow_mut()[urgency as usize];
+        lane.bytes += frame.len();
+        match lane.segments.back_mut() {
+            Some(last) if last.len() + frame.len() <= SEGMENT_BYTES => last.extend_from_slice(frame),
+            Some(_) | None => {
+                (lane.segments).push_back(std::mem::replace(frame, self.spare.take().unwrap_or_default()))
+            }
+        }
     }
 
     /// Queues a frame that is longer than a segment, and is counted apart from the others. One such frame waits at a
