@@ -25,12 +25,20 @@ const RECLAIM_PAUSE_MAX: Duration = Duration::from_secs(60);
 /// The pause before each 64 KiB read while searching for a damaged file.
 const SEARCH_PAUSE: Duration = Duration::from_micros(300);
 
+/// A flush for the sake of scans needs so many of their reads of the log, and so many for each of its records.
+const SCAN_READS_MIN: u64 = 20_000;
+const SCAN_READS_PER_NAME: u64 = 2;
+/// The least time between two such flushes. Each makes a table, and records that are rewritten all the time gain
+/// nothing by it.
+const SCANNED_FLUSH_PAUSE: Duration = Duration::from_secs(60);
+
 /// The merger's main loop. It ends when the flusher has ended.
 pub(crate) fn merge(shared: &Shared, flushed: &Receiver<()>) {
     give_way();
     // The kind of error with which the last round of merges failed. A failure is logged only if its kind is new.
     let mut reported = None;
     let mut reclaim_at = Instant::now();
+    let mut scanned_flush_at = Instant::now();
     let mut collector = GarbageCollector::new();
     let mut conversion = Conversion::new();
     let mut pause = MERGE_PERIOD;
@@ -42,6 +50,9 @@ pub(crate) fn merge(shared: &Shared, flushed: &Receiver<()>) {
             reclaim_at = Instant::now() + (4 * begun.elapsed()).clamp(RECLAIM_PAUSE_MIN, RECLAIM_PAUSE_MAX);
         }
         if failure.is_none() && !shared.is_space_short.load(Relaxed) {
+            if begun >= scanned_flush_at && flush_if_scanned(shared) {
+                scanned_flush_at = begun + SCANNED_FLUSH_PAUSE;
+            }
             failure = collector
                 .advance(shared)
                 .and_then(|()| conversion.advance(shared))
@@ -86,6 +97,21 @@ fn merge_due(shared: &Shared) -> io::Result<()> {
         }
     }
     Ok(())
+}
+
+/// Ends the log's segment once scans have spent more on it than its flush costs, and returns true then. Its records lie
+/// in the order of their writes, so a scan makes a system call for each, and takes twice as long as in a table.
+fn flush_if_scanned(shared: &Shared) -> bool {
+    let mut unflushed = lock(&shared.unflushed);
+    let [only] = unflushed.segments.make_contiguous() else {
+        return false;
+    };
+    let reads = only.segment.scan_reads.load(Relaxed);
+    let is_worth = reads >= SCAN_READS_MIN.max(SCAN_READS_PER_NAME * only.memtable.names() as u64);
+    if is_worth {
+        shared.queue.end_segment(only.segment.number);
+    }
+    is_worth
 }
 
 /// Frees disk space by forcing a flush and a merge. Neither would happen by itself: a store that refuses writes fills

@@ -163,6 +163,10 @@ impl Memtable {
         }
     }
 
+    pub(crate) fn names(&self) -> usize {
+        self.numbers.len()
+    }
+
     /// True if its segment should end.
     pub(crate) fn is_full(&self, bytes_max: usize) -> bool {
         self.bytes > bytes_max || self.numbers.len() > NAMES_MAX

@@ -39,6 +39,8 @@ pub(crate) struct Segment {
     pub(super) is_being_released: AtomicBool,
     /// Up to this offset the file consists of complete, durable batches.
     pub durable_bytes: AtomicU64,
+    /// How many reads of the file scans have made.
+    pub scan_reads: AtomicU64,
     /// A scrub or a read has found a fault in the file. The segment is to be released soon, and its file is not reused.
     pub(super) is_damaged: AtomicBool,
     pub(super) is_damage_reported: AtomicBool,
@@ -54,6 +56,7 @@ impl Segment {
             is_flushed: AtomicBool::new(false),
             is_being_released: AtomicBool::new(false),
             durable_bytes: AtomicU64::new(0),
+            scan_reads: AtomicU64::new(0),
             is_damaged: AtomicBool::new(false),
             is_damage_reported: AtomicBool::new(false),
         }

@@ -2,6 +2,7 @@
 //! together are read with one call.
 
 use std::io;
+use std::sync::atomic::Ordering::Relaxed;
 
 use crate::disk::page_cache::Wait;
 use crate::wal::format::{Extent, Position};
@@ -57,6 +58,7 @@ impl Window {
     fn fill(&mut self, segment: &Segment, span: Extent) -> io::Result<()> {
         self.at = span.at;
         self.reads += 1;
+        segment.scan_reads.fetch_add(1, Relaxed);
         let read = segment.read_into(span, &mut self.bytes, Wait::Always);
         self.has_failed |= read.is_err();
         read.inspect_err(|_| self.bytes.clear())

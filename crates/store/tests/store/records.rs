@@ -16,6 +16,24 @@ use torc_store::FsyncFault;
 
 use crate::harness::{BUCKET, Dir, IN_MEMORY, MARKER, all_of, commit, get, key, put, record, scan, write};
 
+#[test]
+fn records_that_are_scanned_again_and_again_leave_the_log() {
+    let mut tested = Dir::in_memory().open();
+    // In this order, no two records of a scan share a read.
+    (0..1_000).rev().for_each(|number| {
+        let name = key(0).with_sort_key(&u64::to_be_bytes(number));
+        tested.run([commit([write(name, record(b"v"))], Durability::Buffered)]);
+    });
+    let flushes = tested.store.stats().flushes;
+    for _ in 0..21 {
+        assert_eq!(
+            tested.page(scan(all_of(BUCKET), 2_000, 1 << 20, false)).records.len(),
+            1_000
+        );
+    }
+    tested.until(|store| store.stats().flushes > flushes);
+}
+
 /// A few sort keys are read inline, many by the reader, and all if the scan may wait: the page is the same.
 #[test]
 fn a_key_with_few_or_many_sort_keys_is_listed_whole() {
