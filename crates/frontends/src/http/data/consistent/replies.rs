@@ -8,7 +8,8 @@ use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use bytes::Bytes;
 use http::StatusCode;
 use http::header::{ETAG, HeaderValue};
-use serde_json::{Value, json};
+use serde::Serialize;
+use serde_json::json;
 use torc_core::base::time::Wall;
 use torc_core::model::outcome::{Answered, Cause, Certainty, Failure, Outcome};
 use torc_core::model::seal::Seal;
@@ -218,18 +219,38 @@ pub(super) fn keys_page(
     search: Option<&Search>,
 ) -> Result<HttpReply, Problem> {
     let examined = search.map(|search| search.filter(&mut keys.items, |key| &key[..]));
-    let mut page = page(keys, seal, |key| key_item(&key));
-    page["revision"] = revision.to_string().into();
-    if let Some(examined) = examined.transpose()? {
-        page["examined"] = examined.into();
-    }
-    Ok(HttpReply::document(&page))
+    Ok(HttpReply::document(&Page {
+        revision: Some(revision.to_string()),
+        examined: examined.transpose()?,
+        ..page(keys, seal, |key| key_item(&key))
+    }))
 }
 
-fn page<T>(listing: Listing<T>, seal: &Seal, item: impl Fn(T) -> Value) -> Value {
-    let next = listing.next.map(|cursor| sealed(&cursor, seal));
-    let items: Vec<Value> = listing.items.into_iter().map(item).collect();
-    json!({ "items": items, "next": next })
+#[derive(Serialize)]
+struct Page {
+    items: Vec<Item>,
+    next: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    revision: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    examined: Option<usize>,
+}
+
+#[derive(Serialize)]
+struct Item {
+    key: String,
+    sort: &'static str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    record: Option<String>,
+}
+
+fn page<T>(listing: Listing<T>, seal: &Seal, item: impl Fn(T) -> Item) -> Page {
+    Page {
+        items: listing.items.into_iter().map(item).collect(),
+        next: listing.next.map(|cursor| sealed(&cursor, seal)),
+        revision: None,
+        examined: None,
+    }
 }
 
 /// A cursor as clients get it.
@@ -237,16 +258,21 @@ pub(crate) fn sealed(cursor: &[u8], seal: &Seal) -> String {
     URL_SAFE_NO_PAD.encode([cursor, &seal.of(cursor)[..]].concat())
 }
 
-fn key_item(key: &[u8]) -> Value {
+fn key_item(key: &[u8]) -> Item {
     let mut text = String::new();
     percent::encode_into(key, &mut text);
-    json!({ "key": text, "sort": "" })
+    Item {
+        key: text,
+        sort: "",
+        record: None,
+    }
 }
 
-fn record_item((key, record): (Bytes, Bytes)) -> Value {
-    let mut item = key_item(&key);
-    item["record"] = STANDARD.encode(record).into();
-    item
+fn record_item((key, record): (Bytes, Bytes)) -> Item {
+    Item {
+        record: Some(STANDARD.encode(record)),
+        ..key_item(&key)
+    }
 }
 
 fn refused(refusal: Refusal) -> Problem {
