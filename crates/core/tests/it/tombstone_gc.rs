@@ -134,7 +134,7 @@ fn live_keys_are_not_scanned_until_some_are_expected_to_have_died() {
 #[test]
 fn the_first_walk_keeps_to_its_floor_beside_clients_until_it_meets_garbage() {
     let seconds_of_walk = |has_clients: bool, ttl: Ttl| {
-        let mut cluster = Cluster::with_partitions(1, 1);
+        let mut cluster = Cluster::with_partitions(1, 16);
         let node = cluster.names[0];
         cluster
             .nodes
