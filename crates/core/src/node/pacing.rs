@@ -19,6 +19,7 @@ impl Node {
     /// The driver reports how long an input or a timer has waited for the node's thread, in microseconds.
     pub fn note_delay(&mut self, delay_us: u64) {
         self.site.background.controller.note_delay(delay_us);
+        self.write_windows.note_delay(delay_us);
     }
 
     /// How fast a move would go at this node now.

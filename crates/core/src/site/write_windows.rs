@@ -3,7 +3,8 @@
 //! its further requests here, in their order.
 //!
 //! A write leaves the window when it is answered, or after a while: by then it waits for a far or a slow replica, which
-//! must not stop the bucket. Windows are narrower while the node serves several buckets.
+//! must not stop the bucket. That while is longer on a busy node, where it may be the flood itself that delays a write.
+//! Windows are narrower while the node serves several buckets.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -17,6 +18,10 @@ use crate::base::time::Time;
 pub(crate) const LONG_WRITE_BYTES: usize = 1 << 10;
 /// Windows are narrow for so long after the last request for another bucket, in milliseconds.
 const SHARED_MS: u64 = 5_000;
+/// How often a write waits for a node's thread on its way.
+const WAITS_PER_WRITE: u64 = 4;
+/// Each delay of the node's thread has a weight of one in this many in their average.
+const DELAY_WEIGHT: u64 = 8;
 /// How often late requests are looked for.
 const CHECK_MS: u64 = 10;
 
@@ -25,7 +30,7 @@ const CHECK_MS: u64 = 10;
 struct Width {
     /// A window that is not yet full takes one more write of any size.
     bytes: usize,
-    /// A write counts for at most so long.
+    /// A write counts for at most so long on an idle node.
     counts_ms: u64,
 }
 
@@ -74,6 +79,8 @@ pub(crate) struct WriteWindows<R> {
     /// The bucket of the last request, and when that came.
     last_used: Option<(BucketId, Time)>,
     shared_until: Time,
+    /// How long inputs have lately waited for the node's thread, in microseconds.
+    delay_us: u64,
 }
 
 impl<R> Default for WriteWindows<R> {
@@ -84,6 +91,7 @@ impl<R> Default for WriteWindows<R> {
             check_at: Time(0),
             last_used: None,
             shared_until: Time(0),
+            delay_us: 0,
         }
     }
 }
@@ -114,9 +122,18 @@ impl<R> WriteWindows<R> {
         }
     }
 
+    pub(crate) fn note_delay(&mut self, delay_us: u64) {
+        let delay_us = delay_us.min(WIDE.counts_ms * 1_000);
+        self.delay_us = (self.delay_us * (DELAY_WEIGHT - 1) + delay_us) / DELAY_WEIGHT;
+    }
+
     #[inline]
     fn width(&self, now: Time) -> Width {
-        if now < self.shared_until { NARROW } else { WIDE }
+        if now >= self.shared_until {
+            return WIDE;
+        }
+        let counts_ms = (NARROW.counts_ms + WAITS_PER_WRITE * self.delay_us / 1_000).min(WIDE.counts_ms);
+        Width { counts_ms, ..NARROW }
     }
 
     /// True if short writes count while so many requests run.
@@ -228,5 +245,36 @@ impl<R> WriteWindows<R> {
 
     pub(crate) fn held(&self) -> usize {
         self.windows.values().map(|window| window.held.len()).sum()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// When a write that nobody answers leaves a narrow window, on a node whose thread is late by so much.
+    fn ms_until_room(delay_us: u64) -> Option<u64> {
+        let mut windows = WriteWindows::default();
+        (0..100).for_each(|_| windows.note_delay(delay_us));
+        windows.on_use(BucketId(2), Time(0));
+        for number in 0..2 {
+            windows.on_use(BucketId(1), Time(0));
+            let entry = Entry {
+                id: RequestId(number),
+                bytes: NARROW.bytes,
+                deadline: Time::NEVER,
+                request: (),
+            };
+            windows.enter(BucketId(1), entry, Time(0));
+        }
+        (0..100).find(|&ms| {
+            windows.advance(Time(0).plus_ms(ms));
+            windows.next(Time(0).plus_ms(ms)).is_some()
+        })
+    }
+
+    #[test]
+    fn a_flood_that_delays_itself_does_not_open_its_window() {
+        assert_eq!([0, 3_100, u64::MAX].map(ms_until_room), [Some(6), Some(18), Some(50)]);
     }
 }
