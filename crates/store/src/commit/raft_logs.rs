@@ -66,16 +66,11 @@ pub(crate) struct RaftLogs {
 }
 
 /// Adds an item to a batch, with its checksum.
-fn store(batch: &mut WalBatch, name: Name, parts: &[&[u8]]) -> (Name, Extent) {
-    let extent = batch.store(&name, |stored| {
-        let begin = stored.len();
-        // Without room for what follows it, a large entry would be copied once more.
-        let bytes: usize = parts.iter().map(|part| part.len()).sum();
-        stored.reserve(bytes + bytes / 8);
-        parts.iter().for_each(|part| stored.extend_from_slice(part));
-        let sum = crc_fast::crc32_iscsi(&stored[begin..]);
-        stored.extend_from_slice(&sum.to_le_bytes());
-    });
+fn store(batch: &mut WalBatch, name: Name, front: &[u8], data: &Bytes) -> (Name, Extent) {
+    let mut sum = crc_fast::Digest::new(crc_fast::CrcAlgorithm::Crc32Iscsi);
+    sum.update(front);
+    sum.update(data);
+    let extent = batch.store_parts(&name, front, data, &(sum.finalize() as u32).to_le_bytes());
     (name, extent)
 }
 
@@ -110,13 +105,13 @@ impl RaftLogs {
             let dropped = dropped.map(|number| name_of(group, ENTRY, number));
             let mut written = Vec::from_iter(dropped.map(|name| (name.clone(), batch.remove(&name))));
             let head = name_of(group, HEAD, 0);
-            written.push(store(batch, head, &[&start.to_le_bytes(), &change.head]));
+            written.push(store(batch, head, &start.to_le_bytes(), &change.head));
             if let Some(snapshot) = &change.snapshot {
-                written.push(store(batch, name_of(group, SNAPSHOT, 0), &[snapshot]));
+                written.push(store(batch, name_of(group, SNAPSHOT, 0), &[], snapshot));
             }
             for (number, front, data) in change.entries_in_parts() {
-                let parts = [&front[..], data.map_or(&[][..], |data| data)];
-                let (name, extent) = store(batch, name_of(group, ENTRY, number), &parts);
+                let name = name_of(group, ENTRY, number);
+                let (name, extent) = store(batch, name, front, data.unwrap_or(&Bytes::new()));
                 recent.on_stored(group, number, data, extent.at);
                 written.push((name, extent));
             }
@@ -192,7 +187,7 @@ impl RaftLogs {
         if !copies.is_empty() {
             let copies = copies.into_iter();
             self.commit(REWRITTEN, shared, |batch| {
-                copies.map(|(name, body)| store(batch, name, &[&body])).collect()
+                copies.map(|(name, body)| store(batch, name, &[], &body)).collect()
             });
             shared.queue.write_out();
         }

@@ -138,7 +138,7 @@ impl Writer {
         // For the health watchdog a stall counts as part of the batch, since nothing becomes durable meanwhile.
         *lock(&self.shared.batch_since) = Some(Instant::now());
         if batch.end() > self.unstalled_until {
-            stalls::wait(&self.shared, batch.bytes.len());
+            stalls::wait(&self.shared, batch.len());
         }
         stalls::wait_for_files(&self.shared);
         let begun = Instant::now();

@@ -23,6 +23,8 @@ const ITEM_HEAD_BYTES: usize = 7;
 pub(super) const ALIGNMENT: usize = 8;
 /// A reused buffer shrinks to this size, so that one huge commit does not keep its memory in use.
 const KEPT_BYTES_MAX: usize = 8 << 20;
+/// To copy so many bytes would hold up the node's thread for milliseconds.
+const DEFERRED_BYTES_MIN: usize = 2 << 20;
 
 /// A per-store random number that no client knows. A recycled file still holds clients' values, and recovery looks for
 /// batches in them. Without the salt nobody can forge a batch's position or checksum.
@@ -112,7 +114,10 @@ fn kind_of(stored_bytes: u32) -> u8 {
 pub(crate) struct WalBatch {
     /// The batch's position in the log.
     pub at: Position,
+    /// Until the batch is sealed, these lack what is `deferred`.
     pub bytes: Vec<u8>,
+    /// Large parts of values, each after its offset in `bytes`. The writer's thread copies them there.
+    deferred: Vec<(usize, Bytes)>,
     /// The tokens to answer, each with its reply on success.
     pub answers: Vec<(Token, StoreReply)>,
     /// For each apply marker in the batch, in order: the data of its entry.
@@ -129,6 +134,7 @@ impl WalBatch {
         self.bytes.clear();
         self.bytes.shrink_to(KEPT_BYTES_MAX);
         self.bytes.resize(BATCH_HEAD_BYTES, 0);
+        self.deferred.clear();
         self.answers.clear();
         self.marked.clear();
         self.at = at;
@@ -139,13 +145,29 @@ impl WalBatch {
 
     /// Adds a name with the value that `encode` appends, and returns where that value lies.
     pub(crate) fn store(&mut self, name: &[u8], encode: impl FnOnce(&mut Vec<u8>)) -> Extent {
+        self.store_with(name, |batch| encode(&mut batch.bytes))
+    }
+
+    /// Adds a name with a value of three parts. If `data` is large, it is not copied yet.
+    pub(crate) fn store_parts(&mut self, name: &[u8], front: &[u8], data: &Bytes, back: &[u8]) -> Extent {
+        self.store_with(name, |batch| {
+            batch.bytes.extend_from_slice(front);
+            match data.len() {
+                ..DEFERRED_BYTES_MIN => batch.bytes.extend_from_slice(data),
+                _ => batch.deferred.push((batch.bytes.len(), data.clone())),
+            }
+            batch.bytes.extend_from_slice(back);
+        })
+    }
+
+    fn store_with(&mut self, name: &[u8], encode: impl FnOnce(&mut Self)) -> Extent {
         let head = self.bytes.len();
         self.bytes.extend_from_slice(&[0; ITEM_HEAD_BYTES]);
         self.bytes.extend_from_slice(name);
-        let begin = self.bytes.len();
-        encode(&mut self.bytes);
+        let begin = self.len();
+        encode(self);
         let at = self.at.plus(begin);
-        let bytes = (self.bytes.len() - begin) as u32;
+        let bytes = (self.len() - begin) as u32;
         let mut head = &mut self.bytes[head..];
         head.put_u8(kind_of(bytes));
         head.put_u16_le(name.len() as u16);
@@ -153,9 +175,9 @@ impl WalBatch {
         Extent::stored(at, bytes)
     }
 
-    /// The value that [`Self::store`] has put at `extent`.
+    /// The value that [`Self::store`] has just put at `extent`.
     pub(crate) fn stored_at(&self, extent: Extent) -> &[u8] {
-        &self.bytes[(extent.at.0 - self.at.0) as usize..][..extent.bytes as usize]
+        &self.bytes[self.bytes.len() - extent.bytes as usize..]
     }
 
     /// Adds the removal of a name.
@@ -163,13 +185,28 @@ impl WalBatch {
         self.store(name, |_| ())
     }
 
+    pub(crate) fn len(&self) -> usize {
+        self.bytes.len() + self.deferred.iter().map(|(_, data)| data.len()).sum::<usize>()
+    }
+
     pub(crate) fn end(&self) -> Position {
-        self.at.plus(self.bytes.len().next_multiple_of(ALIGNMENT))
+        self.at.plus(self.len().next_multiple_of(ALIGNMENT))
     }
 
     /// Fills in the header: its position, how far the log is durable, and the checksum.
     pub(crate) fn seal(&mut self, durable: Position, salt: Salt) -> &[u8] {
-        let bytes = self.bytes.len().next_multiple_of(ALIGNMENT);
+        let bytes = self.len().next_multiple_of(ALIGNMENT);
+        if !self.deferred.is_empty() {
+            // The writer may add zeros up to the end of a page.
+            let mut whole = Vec::with_capacity(bytes + DEFERRED_BYTES_MIN);
+            let mut copied = 0;
+            for (offset, data) in self.deferred.drain(..) {
+                whole.extend_from_slice(&self.bytes[std::mem::replace(&mut copied, offset)..offset]);
+                whole.extend_from_slice(&data);
+            }
+            whole.extend_from_slice(&self.bytes[copied..]);
+            self.bytes = whole;
+        }
         self.bytes.resize(bytes, 0);
         let mut head = &mut self.bytes[4..];
         head.put_u32_le(bytes as u32);
@@ -248,6 +285,19 @@ mod tests {
     use itertools::Itertools;
 
     use super::*;
+
+    #[test]
+    fn deferred_parts_give_the_batch_that_copies_would() {
+        let data = Bytes::from(vec![7; DEFERRED_BYTES_MIN]);
+        let [mut copied, mut deferred] = [(); 2].map(|()| WalBatch::default().begin(Position::first_of(7)));
+        for name in [b"a", b"b"] {
+            let extent = copied.store(name, |bytes| bytes.extend([b"front", &data[..], b"back"].concat()));
+            assert_eq!(deferred.store_parts(name, b"front", &data, b"back"), extent);
+            assert_eq!(deferred.remove(b"c"), copied.remove(b"c"));
+        }
+        assert!(deferred.bytes.len() < 100 && deferred.end() == copied.end());
+        assert!(deferred.seal(Position::default(), 1) == copied.seal(Position::default(), 1));
+    }
 
     #[test]
     fn the_log_has_these_bytes_for_ever() {

@@ -61,7 +61,7 @@ impl Queue {
         let encoded = encode(&mut state.open);
         state.open.answers.push((token, StoreReply::Done));
         state.open.must_sync |= must_sync;
-        if state.open.bytes.len() >= BATCH_BYTES_MAX {
+        if state.open.len() >= BATCH_BYTES_MAX {
             let batch = state.close_batch(WalBatch::default());
             state.full.push_back(batch);
         }

@@ -22,6 +22,8 @@ const LARGE_WRITES: usize = 1 << 20;
 pub(crate) struct Writes {
     /// Each name once, in the order of their first writes.
     records: Vec<Write>,
+    /// The hash of each name in `records`.
+    hashes: Vec<u64>,
     /// For each of `records`: the innermost savepoint that was open at its last write.
     written_under: Vec<u64>,
     /// The positions in `records`, each after the hash of its name.
@@ -92,9 +94,9 @@ impl Writes {
         Some(self.records[self.position_of(name, hash)?].1.as_ref())
     }
 
-    /// Each write after the hash of its name, in no order.
+    /// Each write after the hash of its name.
     pub(crate) fn with_hashes(&self) -> impl Iterator<Item = (u64, &Write)> {
-        (self.positions.iter()).map(|&(hash, position)| (hash, &self.records[position]))
+        self.hashes.iter().copied().zip(&self.records)
     }
 
     /// In the direction of the range.
@@ -130,11 +132,13 @@ impl Writes {
                     self.records.reserve(self.last_count.clamp(1, KEPT_WRITES_MAX) + 2);
                 } else if position == MANY_WRITES {
                     self.records.reserve(LARGE_WRITES);
+                    self.hashes.reserve(LARGE_WRITES);
                     self.written_under.reserve(LARGE_WRITES);
                     self.replaced.reserve(LARGE_WRITES);
                 }
                 self.bytes += ITEM_BYTES + name.len();
                 self.records.push((name, value));
+                self.hashes.push(hash);
                 self.written_under.push(self.open);
                 if self.open > 0 {
                     self.replaced.push(Replaced { position, old: None });
@@ -220,6 +224,7 @@ impl Writes {
     fn remove_last(&mut self, position: usize) {
         let (name, _) = self.records.remove(position);
         assert_eq!(position, self.records.len(), "later names were taken back before");
+        self.hashes.pop();
         self.written_under.pop();
         self.sorted.remove(&name);
         if let Ok(entry) = self.positions.find_entry(self.hash(&name), |(_, at)| *at == position) {
@@ -228,6 +233,8 @@ impl Writes {
     }
 
     fn clear_indexes(&mut self) {
+        self.hashes.clear();
+        self.hashes.shrink_to(KEPT_WRITES_MAX);
         self.written_under.clear();
         self.written_under.shrink_to(KEPT_WRITES_MAX);
         self.positions.clear();
