@@ -16,6 +16,14 @@ use torc_testkit::{dev, process, resp, wire};
 
 use crate::children;
 
+// How far each of a node's ports lies above its base port.
+pub const PEER_PORT: u16 = 1;
+pub const HTTP_PORT: u16 = 2;
+pub const RESP_PORT: u16 = 3;
+pub const DYNAMODB_PORT: u16 = 4;
+pub const MEMCACHED_PORT: u16 = 5;
+pub const ETCD_PORT: u16 = 6;
+
 const BUILD_TIME_MAX: Duration = Duration::from_secs(60 * 60);
 const READY_TIME_MAX: Duration = Duration::from_secs(120);
 const STOP_TIME_MAX: Duration = Duration::from_secs(20);
@@ -241,7 +249,7 @@ impl Server {
 
     /// Where the nodes of `torc dev` speak DynamoDB's protocol.
     pub fn dynamodb(&self) -> Vec<String> {
-        self.at_offset(4)
+        self.at_offset(DYNAMODB_PORT)
     }
 
     /// The port of each node of `torc dev` that lies so far above its base port.

@@ -24,6 +24,7 @@ use crate::bench::measuring::connection::Connection;
 use crate::bench::options::Case;
 use crate::leader::Leader;
 use crate::server;
+use crate::server::{DYNAMODB_PORT, HTTP_PORT, PEER_PORT, RESP_PORT};
 
 const CONNECTIONS: usize = 25;
 /// About what a round takes without callgrind.
@@ -45,12 +46,6 @@ const TRAFFIC_METRICS: [&str; 3] = [
 const SCRAPE_PAUSE: Duration = Duration::from_millis(100);
 /// The consistent bucket of a new cluster.
 const CONSISTENT_BUCKET: &str = "strong";
-
-// A node's ports, from its base port.
-const PEER_PORT: u16 = 1;
-const HTTP_PORT: u16 = 2;
-const RESP_PORT: u16 = 3;
-const DYNAMODB_PORT: u16 = 4;
 
 pub struct Subject<'a> {
     bench: &'a Bench,

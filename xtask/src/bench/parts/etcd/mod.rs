@@ -63,7 +63,7 @@ pub fn measure(bench: &Bench) -> anyhow::Result<()> {
     };
     let sides = [
         (&etcd, "etcd".to_owned(), etcd.addresses.clone()),
-        (&torc, "etcd".to_owned(), torc.at_offset(6)),
+        (&torc, "etcd".to_owned(), torc.at_offset(crate::server::ETCD_PORT)),
         in_mode(Mode::Consistent),
         in_mode(Mode::Available),
     ];

@@ -20,14 +20,9 @@ use torc_testkit::wire;
 
 use super::shape::{ITEM_BYTES, Request};
 use crate::base::retry::retry_for;
-use crate::server::Server;
+use crate::server::{DYNAMODB_PORT, ETCD_PORT, HTTP_PORT, MEMCACHED_PORT, Server};
 
 const WAIT_TIME_MAX: Duration = Duration::from_secs(30);
-/// How far each port lies above a node's base port.
-const HTTP: u16 = 2;
-const DYNAMODB: u16 = 4;
-const MEMCACHED: u16 = 5;
-const ETCD: u16 = 6;
 
 type GrpcResponse = Pin<Box<dyn Future<Output = hyper::Result<hyper::Response<Incoming>>>>>;
 
@@ -108,7 +103,12 @@ impl<'a> Client<'a> {
             Request::Http(line, header, body) => {
                 let (method, target) = line.split_once(' ').context("a method and a target")?;
                 let header = header.as_ref().map(|(name, value)| (*name, value.as_str()));
-                opened(&mut self.http, || http(HTTP))?.request(method, target, header.as_slice(), body.as_bytes())?;
+                opened(&mut self.http, || http(HTTP_PORT))?.request(
+                    method,
+                    target,
+                    header.as_slice(),
+                    body.as_bytes(),
+                )?;
                 Awaited::Http
             }
             Request::DynamoDb(operation, body) => {
@@ -119,13 +119,13 @@ impl<'a> Client<'a> {
                     ("amz-sdk-invocation-id", &id),
                     ("amz-sdk-request", "attempt=1"),
                 ];
-                let connection = opened(&mut self.dynamodb, || http(DYNAMODB))?;
+                let connection = opened(&mut self.dynamodb, || http(DYNAMODB_PORT))?;
                 connection.request("POST", "/", &headers, body.as_bytes())?;
                 Awaited::DynamoDb
             }
             Request::Etcd(method, message) => Awaited::Etcd(self.call_etcd(method, &message)?),
             Request::Memcached(text) => {
-                let connection = opened(&mut self.memcached, || socket(MEMCACHED).map(BufReader::new))?;
+                let connection = opened(&mut self.memcached, || socket(MEMCACHED_PORT).map(BufReader::new))?;
                 // The reply to this command marks the end.
                 connection.get_mut().write_all((text + "mn\r\n").as_bytes())?;
                 Awaited::Memcached
@@ -189,7 +189,7 @@ impl<'a> Client<'a> {
     }
 
     fn call_etcd(&mut self, method: &str, message: &[u8]) -> anyhow::Result<GrpcResponse> {
-        let address = &self.server.at_offset(ETCD)[self.node];
+        let address = &self.server.at_offset(ETCD_PORT)[self.node];
         let sender = opened(&mut self.etcd, || {
             self.runtime.block_on(async {
                 let stream = tokio::net::TcpStream::connect(address).await?;
