@@ -18,7 +18,7 @@ use crate::protocol::work::{PaceChange, Work};
 /// The floors, in bytes a second.
 pub const TRANSFERS_FLOOR: u64 = 4 << 20;
 const REPAIR_FLOOR: u64 = 2 << 20;
-const GC_FLOOR: u64 = 4 << 20;
+pub(crate) const GC_FLOOR: u64 = 4 << 20;
 const SCRUB_FLOOR: u64 = 512 << 10;
 /// While its backlog grows, the floor of tombstone GC doubles up to so many times. A full disk would stop all writes.
 const GC_DOUBLINGS_MAX: u64 = 3;
@@ -277,18 +277,6 @@ impl Background {
         } else if spans == 0 && records <= self.gc_raised_at_records / 2 {
             self.gc_doublings = 0;
         }
-    }
-
-    /// The pause of tombstone GC after a page without garbage. After a start it reads all records, which pushes those
-    /// of clients out of the page cache. So while the node has clients and knows of no garbage, it keeps to its floor.
-    pub(crate) fn microseconds_for_vain_scan(&self, bytes: u64, now: Time) -> u64 {
-        let has_time = self.controller.has_clients(now) && self.backlog(Work::TombstoneGc, now).records == 0;
-        microseconds_at(
-            self.tombstone_gc
-                .rate()
-                .min(if has_time { GC_FLOOR } else { BUDGET_MAX }),
-            bytes,
-        )
     }
 
     /// The least rate of transfers, in bytes a second.

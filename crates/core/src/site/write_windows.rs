@@ -20,6 +20,8 @@ pub(crate) const LONG_WRITE_BYTES: usize = 1 << 10;
 const SHARED_MS: u64 = 5_000;
 /// How often a write waits for a node's thread on its way.
 const WAITS_PER_WRITE: u64 = 4;
+/// Longer delays count as this one, in microseconds: another bucket may cause them, and must not stop this one.
+const DELAY_US_MAX: u64 = 5_000;
 /// Each delay of the node's thread has a weight of one in this many in their average.
 const DELAY_WEIGHT: u64 = 8;
 /// How often late requests are looked for.
@@ -34,7 +36,7 @@ struct Width {
     counts_ms: u64,
 }
 
-/// Both widths let the same rate through to replicas that don't answer in time.
+/// On an idle node, both widths let the same rate through to replicas that don't answer in time.
 const WIDE: Width = Width {
     bytes: 2 << 20,
     counts_ms: 50,
@@ -123,7 +125,7 @@ impl<R> WriteWindows<R> {
     }
 
     pub(crate) fn note_delay(&mut self, delay_us: u64) {
-        let delay_us = delay_us.min(WIDE.counts_ms * 1_000);
+        let delay_us = delay_us.min(DELAY_US_MAX);
         self.delay_us = (self.delay_us * (DELAY_WEIGHT - 1) + delay_us) / DELAY_WEIGHT;
     }
 
@@ -132,7 +134,7 @@ impl<R> WriteWindows<R> {
         if now >= self.shared_until {
             return WIDE;
         }
-        let counts_ms = (NARROW.counts_ms + WAITS_PER_WRITE * self.delay_us / 1_000).min(WIDE.counts_ms);
+        let counts_ms = NARROW.counts_ms + WAITS_PER_WRITE * self.delay_us / 1_000;
         Width { counts_ms, ..NARROW }
     }
 
@@ -275,6 +277,6 @@ mod tests {
 
     #[test]
     fn a_flood_that_delays_itself_does_not_open_its_window() {
-        assert_eq!([0, 3_100, u64::MAX].map(ms_until_room), [Some(6), Some(18), Some(50)]);
+        assert_eq!([0, 3_100, u64::MAX].map(ms_until_room), [Some(6), Some(18), Some(25)]);
     }
 }

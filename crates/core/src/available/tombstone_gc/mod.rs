@@ -27,7 +27,7 @@ use crate::protocol::message::Message;
 use crate::protocol::tombstone_gc::GcMessage;
 use crate::protocol::work::Work;
 use crate::site::Site;
-use crate::site::background::{Pace, Runs};
+use crate::site::background::{GC_FLOOR, Pace, Runs, microseconds_at};
 use crate::site::deaths::bytes_in;
 
 pub use lead::Block;
@@ -242,6 +242,16 @@ impl TombstoneGc {
         }
     }
 
+    /// True if the node has clients, and nothing is known to wait for tombstone GC. The first walk after a start reads
+    /// all records, which pushes those of clients out of the page cache.
+    fn may_take_its_time(&self, site: &Site) -> bool {
+        let now = site.now.time;
+        let is_awaited = self.runs.is_going() || site.has_full_disk(site.id);
+        !is_awaited
+            && site.background.controller.has_clients(now)
+            && site.background.backlog(Work::TombstoneGc, now).records == 0
+    }
+
     fn on_page(&mut self, mut scan: Scan, reply: StoreReply, copies: &mut impl Copies, site: &mut Site) {
         if reply == StoreReply::Failed(StoreError::Damaged) {
             site.damage.record_somewhere();
@@ -249,12 +259,12 @@ impl TombstoneGc {
         if let StoreReply::Page(page) = reply {
             let bytes = page.records.iter().map(|(key, record)| bytes_in(key, record)).sum();
             let finds = scan.on_page(&page, copies, site);
-            let pause_us = if finds.has_garbage || self.runs.is_going() {
-                site.background.tombstone_gc.microseconds_for(bytes)
-            } else {
-                site.background.microseconds_for_vain_scan(bytes, site.now.time)
-            };
-            self.walk.wait(Time(site.now.time.0.saturating_add(pause_us)));
+            let mut rate = site.background.tombstone_gc.rate();
+            if !finds.has_garbage && self.may_take_its_time(site) {
+                rate = rate.min(GC_FLOOR);
+            }
+            self.walk
+                .wait(Time(site.now.time.0.saturating_add(microseconds_at(rate, bytes))));
             self.lead.has_left_young |= finds.has_young;
             self.add(&scan, Kind::Aged, finds.aged, copies, site);
             self.add(&scan, Kind::Listed, finds.listed, copies, site);

@@ -27,8 +27,6 @@ pub(crate) const HELLO_BYTES_MAX: usize = 4 << 10;
 /// Shorter frames are copied out of the connection's buffer. A slice of one would keep the whole buffer for as long as
 /// its write waits.
 const COPIED_BYTES_MAX: usize = 16 << 10;
-/// A longer frame gets all its room at once, and some for the read that ends it. It is then not copied as it arrives.
-const LARGE_BYTES: usize = SHARED_BYTES_MIN;
 
 /// What a frame holds.
 #[derive(Clone, PartialEq, Debug)]
@@ -198,8 +196,9 @@ impl FrameDecoder {
             return Err(WireError::Malformed);
         }
         if buffer.len() < HEADER_BYTES + length {
-            if length > LARGE_BYTES && buffer.capacity() < HEADER_BYTES + length {
-                buffer.reserve(length + LARGE_BYTES / 4 - buffer.len());
+            // A long frame gets all its room at once, and some for the read that ends it. It is then not copied.
+            if length > SHARED_BYTES_MIN && buffer.capacity() < HEADER_BYTES + length {
+                buffer.reserve(length + SHARED_BYTES_MIN / 4 - buffer.len());
             }
             return Ok(None);
         }

@@ -257,8 +257,8 @@ impl Links {
         self.send(&fit, envelope)
     }
 
-    /// Queues a message for each of these nodes, encoding it once. Reports those whose queue is too long for it, or all
-    /// if it is too long for a frame.
+    /// Queues a message for each of these nodes. Reports those whose queue is too long for it, or all if it can't be
+    /// encoded. A large message is encoded later, and then such a failure is only logged.
     #[must_use]
     pub fn send(&mut self, to: &[NodeId], envelope: &Envelope) -> SmallVec<NodeId, 3> {
         let mut refused = SmallVec::new();
@@ -301,18 +301,19 @@ impl Links {
             }
             link.stats.messages += 1;
             link.stats.bytes += bytes as u64;
+            let is_last = at + 1 == to.len();
             if unencoded_bytes.is_some() {
                 outgoing.push_unencoded(envelope.clone(), bytes);
             } else if let Some((least, most)) = self.faults.delay_ms {
                 let delay = Duration::from_millis(least + self.random.below(most.saturating_sub(least) + 1));
                 outgoing.push_after(delay, self.scratch.clone(), urgency);
             } else if is_large {
-                let frame = match to.len() {
-                    1 => std::mem::take(&mut self.scratch),
-                    _ => self.scratch.clone(),
+                let frame = match is_last {
+                    true => std::mem::take(&mut self.scratch),
+                    false => self.scratch.clone(),
                 };
                 outgoing.push_large(frame, urgency);
-            } else if at + 1 == to.len() {
+            } else if is_last {
                 outgoing.push_buffer(&mut self.scratch, urgency);
             } else {
                 outgoing.push(&self.scratch, urgency);

@@ -285,14 +285,17 @@ impl Outgoing {
 
     /// Like [`Self::push`], but a frame that begins a segment is not copied: the caller gets another buffer for it.
     pub fn push_buffer(&self, frame: &mut BytesMut, urgency: Urgency) {
-        let lane = &mut self.lanes.borrow_mut()[urgency as usize];
-        lane.bytes += frame.len();
-        match lane.segments.back_mut() {
-            Some(last) if last.len() + frame.len() <= SEGMENT_BYTES => last.extend_from_slice(frame),
-            Some(_) | None => {
-                (lane.segments).push_back(std::mem::replace(frame, self.spare.take().unwrap_or_default()))
-            }
+        let mut lanes = self.lanes.borrow_mut();
+        let lane = &mut lanes[urgency as usize];
+        let fits = (lane.segments.back()).is_some_and(|last| last.len() + frame.len() <= SEGMENT_BYTES);
+        // The queue's limit counts no unused capacity.
+        if fits || frame.capacity() > 2 * frame.len().max(SEGMENT_BYTES) {
+            drop(lanes);
+            return self.push(frame, urgency);
         }
+        lane.bytes += frame.len();
+        let spare = self.spare.take().unwrap_or_default();
+        lane.segments.push_back(std::mem::replace(frame, spare));
     }
 
     /// Queues a frame that is longer than a segment, and is counted apart from the others. One such frame waits at a

@@ -224,10 +224,10 @@ impl Writes {
     fn remove_last(&mut self, position: usize) {
         let (name, _) = self.records.remove(position);
         assert_eq!(position, self.records.len(), "later names were taken back before");
-        self.hashes.pop();
+        let hash = self.hashes.remove(position);
         self.written_under.pop();
         self.sorted.remove(&name);
-        if let Ok(entry) = self.positions.find_entry(self.hash(&name), |(_, at)| *at == position) {
+        if let Ok(entry) = self.positions.find_entry(hash, |(_, at)| *at == position) {
             entry.remove();
         }
     }
