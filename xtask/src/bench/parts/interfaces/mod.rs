@@ -69,10 +69,10 @@ pub fn measure(bench: &Bench) -> anyhow::Result<()> {
             }
             let mut cells = Vec::new();
             for size in [shape.size, 10 * shape.size] {
-                let loads = [&torc, &valkeys[0]].map(|server| Load::new(server, shape, size, &runtime));
-                let [ours, mut theirs] = loads;
-                theirs.pids = valkeys.iter().map(|server| server.pids[0]).collect();
-                let costs = compare([ours, theirs], shape, pace).with_context(|| format!("{name}, of {size}"))?;
+                let mut loads =
+                    [&torc, &valkeys[0], &valkeys[0]].map(|server| Load::new(server, shape, size, &runtime));
+                loads[1].pids = valkeys.iter().map(|server| server.pids[0]).collect();
+                let costs = compare(loads, shape, pace).with_context(|| format!("{name}, of {size}"))?;
                 let [ours, theirs] = costs;
                 logarithms.push((ours / theirs).ln());
                 cells.push(format!("{size} | {ours:.1} | {theirs:.1} | **{:.1}**", ours / theirs));
@@ -110,9 +110,9 @@ fn start_valkeys(bench: &Bench) -> anyhow::Result<Vec<Server>> {
     Ok(servers)
 }
 
-/// The CPU time of one request in Torc and in Valkey, in microseconds.
-fn compare(mut loads: [Load<'_>; 2], shape: &Shape, pace: Pace) -> anyhow::Result<[f64; 2]> {
-    let [torc, valkey] = &mut loads;
+/// The CPU time of one request in Torc and in Valkey, in microseconds. The last two loads are Valkey's.
+fn compare(mut loads: [Load<'_>; 3], shape: &Shape, pace: Pace) -> anyhow::Result<[f64; 2]> {
+    let [torc, valkey, _] = &mut loads;
     for (client, call) in &mut torc.clients {
         for request in (shape.fill)(call) {
             call.version = client.ask(request)?.version;
@@ -133,17 +133,14 @@ fn compare(mut loads: [Load<'_>; 2], shape: &Shape, pace: Pace) -> anyhow::Resul
     }
     Reading::at_rest(&torc.pids)?;
     let runs = pace.alternate(&["Torc", "Valkey"], |at| {
-        let load = &mut loads[at];
-        let before = Reading::now(&load.pids)?;
-        for _ in 0..waves {
-            match at {
-                0 => load.wave(&shape.request)?,
-                _ => load.wave(&|call| shape.work.of_valkey(call))?,
-            };
+        let before = Reading::now(&loads[at].pids)?;
+        match &mut loads {
+            [torc, ..] if at == 0 => (0..waves).try_for_each(|_| torc.wave(&shape.request).map(drop))?,
+            [_, one, other] => overlap([one, other], waves, &|call| shape.work.of_valkey(call))?,
         }
-        let spent = Reading::at_rest(&load.pids)?.since(&before);
+        let spent = Reading::at_rest(&loads[at].pids)?.since(&before);
         Ok(Run {
-            cpu_us: (spent.threads_us - spent.upkeep_us) / (waves * load.clients.len()) as f64,
+            cpu_us: (spent.threads_us - spent.upkeep_us) / (waves * shape.connections) as f64,
             ..Run::default()
         })
     })?;
@@ -151,6 +148,18 @@ fn compare(mut loads: [Load<'_>; 2], shape: &Shape, pace: Pace) -> anyhow::Resul
         client.await_watchers(call.turn)?;
     }
     Ok([runs[0].cpu_us, runs[1].cpu_us])
+}
+
+/// Runs waves on two loads in turn, and reads each one's answers once the next is sent. A replica of Valkey reports a
+/// sync only when it is next asked, or after a second, so lone waves would mostly measure an idle server.
+fn overlap(mut loads: [&mut Load<'_>; 2], waves: usize, request: &dyn Fn(&mut Call) -> Request) -> anyhow::Result<()> {
+    loads[0].send(request)?;
+    for _ in 1..waves {
+        loads[1].send(request)?;
+        loads[0].receive()?;
+        loads.swap(0, 1);
+    }
+    loads[0].receive().map(drop)
 }
 
 impl<'a> Load<'a> {
@@ -165,8 +174,12 @@ impl<'a> Load<'a> {
         }
     }
 
-    /// Returns the length of the shortest answer.
     fn wave(&mut self, request: &dyn Fn(&mut Call) -> Request) -> anyhow::Result<u64> {
+        self.send(request)?;
+        self.receive()
+    }
+
+    fn send(&mut self, request: &dyn Fn(&mut Call) -> Request) -> anyhow::Result<()> {
         // The requests are made first, so that they reach the servers together.
         let make = |(_, call): &mut (Client<'_>, Call)| {
             call.turn += 1;
@@ -176,6 +189,11 @@ impl<'a> Load<'a> {
         for ((client, _), request) in self.clients.iter_mut().zip(requests) {
             client.send(request)?;
         }
+        Ok(())
+    }
+
+    /// Returns the length of the shortest answer.
+    fn receive(&mut self) -> anyhow::Result<u64> {
         let mut bytes = u64::MAX;
         for (client, call) in &mut self.clients {
             let answer = client.receive()?;
